@@ -44,6 +44,7 @@ impl Name {
 
     /// Returns the name as a string slice.
     #[must_use]
+    #[inline]
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -83,6 +84,7 @@ impl<'de> Deserialize<'de> for Name {
 impl Deref for Name {
     type Target = str;
 
+    #[inline]
     fn deref(&self) -> &str {
         &self.0
     }

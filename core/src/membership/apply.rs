@@ -32,8 +32,8 @@ pub(crate) enum Novelty {
 impl Members {
     // Inlined with the decoder, so that stale announcements stay in registers.
     #[inline(always)]
-    pub(crate) fn classify(&self, alive: &Alive<'_>, cx: &Cx) -> Novelty {
-        let Some(slot) = self.table.find(alive.name) else {
+    pub(crate) fn classify(&self, slot: Option<Slot>, alive: &Alive<'_>, cx: &Cx) -> Novelty {
+        let Some(slot) = slot else {
             return Novelty::Newcomer;
         };
         let is_stale = self.table.get(slot).is_none_or(|record| {

@@ -82,8 +82,8 @@ impl Node {
         };
         let peer = slot.filter(|slot| *slot != self.cx.me);
         match (update, peer) {
-            (Update::Alive(alive), _) => self.on_alive(&Alive { name, ..alive }, source),
-            (Update::Intent(intent), _) => self.on_intent(name, intent, false, source),
+            (Update::Alive(alive), _) => self.on_alive_in(slot, &Alive { name, ..alive }, source),
+            (Update::Intent(intent), _) => self.on_intent_in(slot, name, intent, false, source),
             (Update::Left(incarnation), _) => self.on_dead(&accusation(incarnation, name), source),
             (Update::Refutation(incarnation, profile), _) => {
                 if let Some(slot) = slot {

@@ -210,7 +210,8 @@ impl Node {
 
     /// Applies a tag update from the tree. It is passed on only if it also changes the member's state.
     pub(super) fn on_tags(&mut self, alive: &Alive<'_>) {
-        let slot = match self.members.classify(alive, &self.cx) {
+        let known = self.members.table().find(alive.name);
+        let slot = match self.members.classify(known, alive, &self.cx) {
             Novelty::Member(slot) => slot,
             Novelty::Newcomer => return self.on_newcomer(alive, Source::Cluster),
             Novelty::Stale => return,

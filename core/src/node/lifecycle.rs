@@ -193,9 +193,16 @@ impl Node {
         }
     }
 
-    /// Handles an intent from gossip or a batch.
-    pub(super) fn on_intent(
+    /// Handles an intent from gossip.
+    pub(super) fn on_intent(&mut self, name: RawName<'_>, intent: Intent, prune: bool) {
+        let slot = self.members.table().find(name);
+        self.on_intent_in(slot, name, intent, prune, Source::Local);
+    }
+
+    /// Handles an intent whose member has been looked up: it is in `slot`, or unknown.
+    pub(super) fn on_intent_in(
         &mut self,
+        slot: Option<Slot>,
         name: RawName<'_>,
         intent: Intent,
         prune: bool,
@@ -205,7 +212,6 @@ impl Node {
             self.cx.counters.dropped_implausible += 1;
             return;
         }
-        let slot = self.members.table().find(name);
         let changed = match slot {
             None => self.members.keep_intent(name, intent, &self.cx),
             Some(slot) => {

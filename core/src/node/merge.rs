@@ -220,7 +220,7 @@ impl Node {
                 from,
             };
             match entry.state {
-                SyncState::Alive => self.on_alive(&alive, source),
+                SyncState::Alive => self.on_alive_in(known, &alive, source),
                 // The peer's suspicion may have the same accuser, so it is no confirmation.
                 SyncState::Suspect
                     if state == Some(State::Suspect) && incarnation == Some(alive.incarnation) => {}

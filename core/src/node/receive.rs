@@ -212,15 +212,10 @@ impl Node {
         let streams = &mut self.transport.streams;
         match message {
             SerfMessage::LeaveIntent(leave) => {
-                self.on_intent(
-                    leave.node,
-                    Intent::leave(leave.ltime),
-                    leave.prune,
-                    Source::Local,
-                );
+                self.on_intent(leave.node, Intent::leave(leave.ltime), leave.prune);
             }
             SerfMessage::JoinIntent(join) => {
-                self.on_intent(join.node, Intent::join(join.ltime), false, Source::Local);
+                self.on_intent(join.node, Intent::join(join.ltime), false);
             }
             SerfMessage::UserEvent(event) => self.on_user_event(event),
             SerfMessage::Query(query) => {

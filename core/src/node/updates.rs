@@ -12,7 +12,13 @@ use crate::message::{Accusation, Alive, Message, RawName};
 impl Node {
     #[inline(always)]
     pub(super) fn on_alive(&mut self, alive: &Alive<'_>, source: Source) {
-        match self.members.classify(alive, &self.cx) {
+        self.on_alive_in(self.members.table().find(alive.name), alive, source);
+    }
+
+    /// Applies an announcement whose member has been looked up: it is in `slot`, or unknown.
+    #[inline(always)]
+    pub(super) fn on_alive_in(&mut self, slot: Option<Slot>, alive: &Alive<'_>, source: Source) {
+        match self.members.classify(slot, alive, &self.cx) {
             Novelty::Stale => {}
             Novelty::Member(slot) => {
                 let change = self.members.on_alive(slot, alive, &mut self.cx);

@@ -19,21 +19,22 @@ pub(crate) mod index;
 mod page;
 pub(crate) mod pool;
 pub(crate) mod record;
+mod sparse;
 #[cfg(test)]
 mod tests;
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hasher};
-use core::{iter, mem};
+use core::mem;
 
 use foldhash::quality::FixedState;
 use serde::{Deserialize, Serialize};
 
+use self::ages::Ages;
 use self::digests::Digests;
 use self::index::Index;
-use self::page::{PAGE, Page};
+use self::page::{PAGE, Pages, STEP};
 use self::pool::ProfilePool;
 use self::record::{Record, State};
 use crate::intent::Intent;
@@ -41,15 +42,8 @@ use crate::member::{Profile, Slot, Status};
 use crate::message::RawName;
 use crate::time::Instant;
 
-/// The distance between the first slots of two pages.
-const STEP: usize = 64;
-
 /// Smaller tables are not worth interning.
 const MIN_POOLED: usize = 256;
-
-/// After this many consecutive writes to a page, the next ones go to a private copy. That is cheaper than
-/// a cache miss for each pooled version.
-const MAX_POOLED_WRITES: usize = 6;
 
 /// A slab of records with an index by name.
 ///
@@ -58,7 +52,7 @@ const MAX_POOLED_WRITES: usize = 6;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C)]
 pub(crate) struct Table {
-    pages: Vec<Arc<Page>>,
+    pages: Pages,
     /// Slots by name. Hashes are keyed per node: names come from the network, and a peer must
     /// not be able to choose names that collide.
     #[serde(skip)]
@@ -75,37 +69,26 @@ pub(crate) struct Table {
     /// Slots ever used.
     slots: u32,
     free: Vec<Slot>,
-    /// See `ages`.
-    changes: BTreeMap<Slot, u32>,
+    ages: Ages,
     digests: Digests,
     /// Interns the pages and rings.
     #[serde(skip)]
     pub(super) pool: Option<ProfilePool>,
-    #[serde(skip)]
-    run: WriteRun,
-}
-
-/// Consecutive writes to one page.
-#[derive(Debug, Clone, Copy, Default)]
-struct WriteRun {
-    page: usize,
-    writes: usize,
 }
 
 impl Table {
     pub(crate) fn new(hash_key: u64) -> Self {
         Self {
-            pages: Vec::new(),
+            pages: Pages::default(),
             index: Index::default(),
             base: Index::default(),
             pool: None,
-            run: WriteRun::default(),
             hasher: FixedState::with_seed(hash_key),
             free: Vec::new(),
             slots: 0,
             counts: [0; 4],
             leaving: 0,
-            changes: BTreeMap::new(),
+            ages: Ages::default(),
             digests: Digests::default(),
         }
     }
@@ -113,6 +96,7 @@ impl Table {
     /// Returns a copy whose memory grows only with its differences from the other forks in its pool.
     pub(crate) fn fork(&self) -> Self {
         let mut fork = self.clone();
+        fork.pages.store(self.pool.as_ref());
         if fork.base.len() == 0 {
             fork.base = mem::take(&mut fork.index);
         }
@@ -151,9 +135,9 @@ impl Table {
         }
     }
 
+    #[inline]
     pub(crate) fn get(&self, slot: Slot) -> Option<&Record> {
-        let page = self.pages.get(slot as usize / STEP)?;
-        page.records.get(slot as usize % STEP)?.as_ref()
+        self.pages.get(slot)
     }
 
     /// Reserves index capacity for `more` members.
@@ -175,10 +159,6 @@ impl Table {
             self.slots = slot + 1;
             slot
         });
-        let page = slot as usize / STEP;
-        if page == self.pages.len() {
-            self.pages.push(Arc::new(Page::new(iter::empty())));
-        }
         let key = hash(&self.hasher, (&record.profile.name).into());
         self.write(slot, Some(record));
         let pages = &self.pages;
@@ -193,7 +173,7 @@ impl Table {
         let key = hash(&self.hasher, (&record.profile.name).into());
         self.index.remove(key, slot);
         self.write(slot, None);
-        self.changes.remove(&slot);
+        self.ages.remove(slot);
         self.free.push(slot);
         Some(record)
     }
@@ -207,7 +187,7 @@ impl Table {
             let had_left = record.status() == Status::Left;
             record.set_state(state);
             match state {
-                State::Alive => drop(self.changes.remove(&slot)),
+                State::Alive => self.ages.remove(slot),
                 _ if had_left && record.status() == Status::Left => {}
                 _ => self.reset_age(slot, now),
             }
@@ -277,27 +257,9 @@ impl Table {
             self.counts[state as usize] += 1;
             self.leaving += u32::from(is_leaving);
         }
-        self.write_page(slot, record);
-    }
-
-    /// Stores a record in a pooled page, or in a private one during a long run of writes to that page.
-    fn write_page(&mut self, slot: Slot, record: Option<Record>) {
-        let slots = self.slots as usize;
-        let page = slot as usize / STEP;
-        let pool = match &self.pool {
-            Some(pool) if slots >= MIN_POOLED => Some((pool, slots)),
-            _ => None,
-        };
-        if self.run.page != page {
-            let ended = mem::replace(&mut self.run, WriteRun { page, writes: 0 });
-            if ended.writes > MAX_POOLED_WRITES {
-                Page::share(&mut self.pages[ended.page], pool);
-            }
-        }
-        self.run.writes = self.run.writes.saturating_add(1);
-        let is_private = self.run.writes > MAX_POOLED_WRITES;
-        let pool = if is_private { None } else { pool };
-        Page::write(&mut self.pages[page], slot as usize % STEP, record, pool);
+        let is_pooled = self.slots as usize >= MIN_POOLED;
+        let pool = self.pool.as_ref().filter(|_| is_pooled);
+        self.pages.write(slot, record, pool);
     }
 
     /// Notes that another address claims the name of a member, until the member's status changes.
@@ -307,20 +269,14 @@ impl Table {
         }
     }
 
-    /// Returns a hash of all records and their slots; see [`Page::hash`].
+    /// Returns a hash of all records and their slots. It is only meaningful within a process.
     pub(crate) fn identity(&self) -> u64 {
-        let mut hasher = FixedState::default().build_hasher();
-        self.pages.iter().for_each(|it| hasher.write_u64(it.hash));
-        hasher.finish()
+        self.pages.identity()
     }
 
     /// All members, in slot order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Slot, &Record)> {
-        let pages = (0..).step_by(STEP).zip(&self.pages);
-        pages.flat_map(|(first, page)| {
-            let slots = (first..).zip(&page.records);
-            slots.filter_map(|(slot, record)| Some((slot, record.as_ref()?)))
-        })
+        self.pages.iter()
     }
 
     /// Returns the slots of the live members that support the tree, sorted by position. An earlier
@@ -400,9 +356,9 @@ impl Table {
 }
 
 /// Returns the name hash of an occupied slot.
-fn rehash(pages: &[Arc<Page>], hasher: &FixedState) -> impl Fn(Slot) -> u64 {
+fn rehash(pages: &Pages, hasher: &FixedState) -> impl Fn(Slot) -> u64 {
     |slot| {
-        let record = pages[slot as usize / STEP].records[slot as usize % STEP].as_ref();
+        let record = pages.get(slot);
         record.map_or(0, |record| hash(hasher, (&record.profile.name).into()))
     }
 }

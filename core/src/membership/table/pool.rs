@@ -61,11 +61,8 @@ impl ProfilePool {
         self.0.pages.lock().find(hash, |page| page.hash == hash)
     }
 
-    /// Adds a page of a table with this many `members`.
-    pub(super) fn add_page(&self, page: &Arc<Page>, members: usize) {
+    pub(super) fn add_page(&self, page: &Arc<Page>) {
         let mut pool = self.0.pages.lock();
-        // All nodes pass through the same pages while they apply a batch, so those must outlast it.
-        pool.sweep_at = pool.sweep_at.max(4 * members);
         pool.insert(page.hash, Arc::clone(page), |page| page.hash);
     }
 

@@ -26,6 +26,22 @@ fn state(n: u8) -> State {
     [State::Alive, State::Suspect, State::Dead, State::Left][usize::from(n % 4)]
 }
 
+/// Returns a table that is large enough to use its pool.
+fn pooled_table() -> Table {
+    let mut table = Table::new(7);
+    table.pool = Some(ProfilePool::new());
+    for n in 0..MIN_POOLED {
+        table.insert(record(&format!("member-{n}"), State::Alive));
+    }
+    table
+}
+
+/// Returns for each page whether two tables store it in the same memory.
+fn shared_pages(one: &Table, other: &Table) -> Vec<bool> {
+    let pairs = one.pages.stored.iter().zip(&other.pages.stored);
+    pairs.map(|(one, other)| Arc::ptr_eq(one, other)).collect()
+}
+
 proptest! {
     /// Compares the table with a map from name to state.
     #[test]
@@ -89,43 +105,27 @@ fn a_clone_shares_pages_until_one_side_writes() {
         table.insert(record(&format!("member-{n}"), State::Alive));
     }
     let mut clone = table.clone();
-    assert!(
-        table
-            .pages
-            .iter()
-            .zip(&clone.pages)
-            .all(|(a, b)| Arc::ptr_eq(a, b))
-    );
+    assert_eq!(shared_pages(&table, &clone), [true; 4]);
     clone.set_state(70, State::Dead, 1, Instant::ZERO);
-    let shared: Vec<bool> = table
-        .pages
-        .iter()
-        .zip(&clone.pages)
-        .map(|(a, b)| Arc::ptr_eq(a, b))
-        .collect();
-    assert_eq!(shared, [true, false, true, true]);
+    assert_eq!(shared_pages(&table, &clone), [true, false, true, true]);
     assert_eq!(table.get(70).map(Record::state), Some(State::Alive));
 }
 
 #[test]
 fn forks_share_memory_while_their_views_agree() {
-    let mut table = Table::new(7);
-    table.pool = Some(ProfilePool::new());
-    for n in 0..MIN_POOLED {
-        table.insert(record(&format!("member-{n}"), State::Alive));
-    }
+    let table = pooled_table();
     let mut forks = [table.fork(), table.fork()];
     for (fork, millis) in forks.iter_mut().zip([1_000, 9_000]) {
-        fork.set_state(70, State::Dead, 1, Instant::from_millis(millis));
+        (0..200)
+            .for_each(|slot| fork.set_state(slot, State::Dead, 1, Instant::from_millis(millis)));
     }
-    assert!(Arc::ptr_eq(&forks[0].pages[1], &forks[1].pages[1]));
+    assert_eq!(shared_pages(&forks[0], &forks[1]), [true; 5]);
+    assert_eq!(shared_pages(&table, &forks[1])[..3], [false; 3]);
     assert!(Arc::ptr_eq(&forks[0].ring(&[]), &forks[1].ring(&[])));
-    for (fork, millis) in forks.iter_mut().zip([20_000, 30_000]) {
-        fork.set_state(70, State::Alive, 2, Instant::from_millis(millis));
-    }
-    assert!(Arc::ptr_eq(&forks[0].pages[1], &forks[1].pages[1]));
 
     forks[0].set_state(71, State::Alive, 2, Instant::ZERO);
+    forks[0].set_state(0, State::Alive, 2, Instant::ZERO);
+    assert!(!shared_pages(&forks[0], &forks[1])[1]);
     assert_eq!(forks[1].get(71).map(|it| it.incarnation), Some(1));
 }
 
@@ -167,19 +167,27 @@ fn a_second_notice_of_a_leave_does_not_delay_reaping() {
     assert!(table.age(slot, later) >= Duration::from_secs(59));
 }
 
-#[test]
-fn a_page_with_many_writes_is_shared_again_at_the_next_write_elsewhere() {
-    let mut table = Table::new(7);
-    table.pool = Some(ProfilePool::new());
-    for n in 0..MIN_POOLED {
-        table.insert(record(&format!("member-{n}"), State::Alive));
+proptest! {
+    #[test]
+    fn a_pool_changes_nothing_that_a_table_returns(writes in prop::collection::vec((0..270_u32, 0..5_u8), 0..40)) {
+        let mut pooled = pooled_table();
+        let mut plain = pooled.fork();
+        plain.pool = None;
+        let listed = |table: &Table| Vec::from_iter(table.iter().map(|(slot, it)| (slot, it.identity())));
+        for (slot, new) in writes {
+            for table in [&mut pooled, &mut plain] {
+                match new {
+                    4 => drop(table.remove(slot)),
+                    _ => table.set_state(slot, state(new), 2, Instant::from_millis(100)),
+                }
+            }
+            prop_assert_eq!(pooled.get(slot).map(Record::identity), plain.get(slot).map(Record::identity));
+            prop_assert_eq!(pooled.identity(), plain.identity());
+            prop_assert_eq!(listed(&pooled), listed(&plain));
+        }
+        let saved = |table: &Table| postcard::to_allocvec(&table.pages).unwrap();
+        prop_assert_eq!(saved(&pooled), saved(&plain));
     }
-    let [one, other] = [(); 2].map(|()| {
-        let mut fork = table.fork();
-        (0..70).for_each(|slot| fork.set_state(slot, State::Dead, 1, Instant::ZERO));
-        fork
-    });
-    assert!(Arc::ptr_eq(&one.pages[0], &other.pages[0]));
 }
 
 #[test]

@@ -85,8 +85,9 @@ impl Check for FalseFailures {
         let Some(member) = world.index_of(name) else {
             return Ok(());
         };
-        let may_leave = world.hosts[member].has_left || world.hosts[member].moved;
-        if change.cause == Cause::Departed && !may_leave && world.faults().forged_datagrams == 0 {
+        // Most events need not read the member's host, which is a cache miss in a large world.
+        let may_leave = || world.hosts[member].has_left || world.hosts[member].moved;
+        if change.cause == Cause::Departed && !may_leave() && world.faults().forged_datagrams == 0 {
             bail!("node {node} lists {name} as left, although it never left");
         }
         // A change from left to failed is no verdict: the member was already down at this node.
