@@ -193,7 +193,7 @@ impl Check for Lifeguard {
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         self.lone.observe(seen);
-        let (world, index, params) = (seen.world, seen.node, &seen.world.params);
+        let (world, index) = (seen.world, seen.node);
         let node = world.hosts.get(index).and_then(|it| it.node.as_deref());
         match (seen.what, node) {
             (What::Started { .. }, _) => drop(self.probers.remove(&index)),
@@ -202,6 +202,7 @@ impl Check for Lifeguard {
                 if event.kind == MemberEventKind::Failed =>
             {
                 let MemberEvent { member, cause, .. } = event;
+                let params = &world.hosts[index].params;
                 let timeout = |count| timeout(params, node.alive_count() + 1, count);
                 // A node that follows another's verdict needs no confirmation.
                 if self.lone.is_first_verdict(world, member)
