@@ -1,6 +1,5 @@
 //! Facts about a world that several checks need.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serf_core::wire::Wires;
@@ -32,8 +31,14 @@ impl World {
 
     /// Returns `true` if `node` lists `other` as alive, at its current address.
     pub(crate) fn lists_alive(&self, node: usize, other: usize) -> bool {
-        let member = self.node(node).and_then(|it| it.member(self.name(other)));
-        member.is_some_and(|it| it.status() == Status::Alive && it.addr() == self.address_of(other))
+        let member = self.entry(node, other);
+        member.is_some_and(|it| it.status() == Status::Alive)
+    }
+
+    /// Returns the member that `node` lists under the current name and address of `other`.
+    fn entry(&self, node: usize, other: usize) -> Option<Member> {
+        let member = self.node(node)?.member(self.name(other));
+        member.filter(|it| it.addr() == self.address_of(other))
     }
 
     /// Returns `true` if an operator can expect `node` to reach `peer` without help. It lists `peer` under its
@@ -44,19 +49,20 @@ impl World {
         self.lists_alive(node, peer)
             || is_retained
                 && self.holders(peer, Status::Left) == 0
-                && !self.looks_foreign(node, peer)
+                && !self.has_started_over(peer, node)
     }
 
-    /// Returns `true` if an operator who compares the two member lists would take `peer` for a namesake in
-    /// another cluster: it has running companions, and none of its other members is in the list of `node`.
-    fn looks_foreign(&self, node: usize, peer: usize) -> bool {
-        let listed_by = |index| {
-            let members = self.node(index).into_iter().flat_map(Node::members);
-            let others = members.filter(|it| it.name() != self.name(peer));
-            BTreeSet::from_iter(others.map(|it| (it.name().clone(), it.addr())))
-        };
-        let has_companions = self.node(peer).is_none_or(|it| it.alive_count() > 1);
-        has_companions && listed_by(node).is_disjoint(&listed_by(peer))
+    /// Returns `true` if `peer` now belongs to another cluster than its former peer `node`: it has restarted,
+    /// has forgotten `node`, and has joined only nodes that are strangers to `node`.
+    fn has_started_over(&self, peer: usize, node: usize) -> bool {
+        let run = |index| self.entry(index, peer)?.run_id();
+        let is_same_run = run(node).is_some() && run(node) == run(peer);
+        let is_companion = |&it: &usize| it != peer && self.lists_alive(peer, it);
+        let companions = Vec::from_iter(self.running().filter(is_companion));
+        !is_same_run
+            && self.entry(peer, node).is_none()
+            && !companions.is_empty()
+            && companions.iter().all(|&it| self.entry(node, it).is_none())
     }
 
     /// Returns `true` if an earlier node that is still up has the same name.
