@@ -10,7 +10,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::congestion::{RoundTrip, Window};
+use super::congestion::{Flight, RoundTrip, Window};
 use super::ring::Sector;
 use crate::action::CommandId;
 use crate::context::Cx;
@@ -224,9 +224,10 @@ impl Link {
         self.in_flight.back().map_or(&[], |packet| &packet.items)
     }
 
-    /// Handles an ack and returns the packet's items; none if it has already timed out.
-    pub(super) fn on_ack(&mut self, seq: u32, round_trip: Duration) -> Vec<Item> {
-        self.round_trip.sample(round_trip);
+    /// Handles an ack and returns the packet's items; none if it has already timed out. `expected` is the
+    /// round-trip time of a new link.
+    pub(super) fn on_ack(&mut self, seq: u32, flight: Flight, expected: Duration) -> Vec<Item> {
+        self.round_trip.on_ack(flight, expected);
         self.timeouts = 0;
         self.unanswered_since = None;
         self.window.on_ack();
@@ -254,7 +255,7 @@ impl Link {
         let failures = self.timeouts.max(self.losses);
         let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);
         let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
-        // The late acks of a paused peer must not delay a retransmission until the items expire.
+        // The late acks of an overloaded peer must not delay a retransmission until the items expire.
         let longest = cx.params.probe_interval * LIFETIME_PROBES / 2;
         Some(oldest.sent + timeout.max(backoff).min(longest))
     }

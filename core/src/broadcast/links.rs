@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::congestion::Flight;
 use super::link::{Item, LIFETIME_PROBES, Link};
 use super::ring::Sector;
 use crate::context::Cx;
@@ -154,7 +155,11 @@ impl Links {
     pub(super) fn on_ack(&mut self, seq: u32, cx: &mut Cx) -> Option<(u64, Vec<Item>)> {
         let (peer, sent) = self.unacked.remove(&seq)?;
         let link = self.by_peer.get_mut(&peer)?;
-        let items = link.on_ack(seq, cx.now.since(sent));
+        let flight = Flight {
+            sent,
+            acked: cx.now,
+        };
+        let items = link.on_ack(seq, flight, self.expected_round_trip);
         if link.idle_since().is_some() {
             self.active.remove(&peer);
         }

@@ -1,8 +1,11 @@
 //! No member of a large cluster is special, and its short pauses concern no other node.
 
+use std::time::Duration;
+
 use serf_core::{Event, Instant, MemberEventKind};
 use serf_sim::check::{Check, Observation, Operation, What};
 use serf_sim::scenario::{Report, Trial};
+use serf_sim::{Failure, World};
 
 /// Among `node-0` to `node-59`, this one has the lowest name hash.
 const ROOT: usize = 54;
@@ -136,4 +139,28 @@ fn a_zone_behind_a_rejecting_firewall_does_not_look_like_one_crash() {
     for seed in 0..20 {
         run(text, seed);
     }
+}
+
+#[test]
+fn a_relay_that_has_paused_before_is_bypassed_as_soon_as_any_other() -> Result<(), Failure> {
+    // Node 1 is the first child of node 0. Each event before its failure gives their link a new sample.
+    for events in [0, 10, 20, 30, 40] {
+        let mut world = World::builder(0).nodes(60).joined().build();
+        let send = |world: &mut World, millis| {
+            world.user_event(0, "deploy", b"").unwrap();
+            world.run_for(Duration::from_millis(millis))
+        };
+        world.pause(1);
+        send(&mut world, 2_000)?;
+        world.resume(1);
+        for _ in 0..events {
+            send(&mut world, 10)?;
+        }
+        world.power_off(1);
+        send(&mut world, 100)?;
+        let delivered = |node| world.node(node).unwrap().counters().user_events;
+        let behind = (2..60).filter(|&node| delivered(node) < events + 2);
+        assert_eq!(behind.count(), 0, "after {events} events");
+    }
+    Ok(())
 }

@@ -45,10 +45,7 @@ impl FreshWork<'_> {
         self.long_pause(member)?;
         self.single_copy()?;
         self.leave_and_join(member, root)?;
-        // After a pause, the links to a member expect late acks for a while.
-        let unpaused = Vec::from_iter(others.into_iter().filter(|&it| it != member));
-        let other = self.pick(&unpaused);
-        self.lost_root(other)
+        self.lost_root(member)
     }
 
     /// Requires that all nodes name the same root, and returns it.
@@ -105,6 +102,8 @@ impl FreshWork<'_> {
         {
             return Ok(());
         }
+        // The batch with the suspicion can itself be waiting for the suspect's ack.
+        self.world.run_for(self.bypass_time())?;
         let before = self.total(|it| it.counters().relays_bypassed);
         // Each sender has another tree. The one before the suspect would have it as its first child.
         let position = self.nodes.iter().position(|&it| it == suspect).unwrap_or(0);
