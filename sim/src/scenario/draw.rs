@@ -336,7 +336,12 @@ impl Draw {
                 *share = self.share(0.3);
             }
         }
-        network.stream_chunk = self.maybe(4, &[1, 7, 100]);
+        // Each chunk is an input, and a larger cluster can stream hundreds of megabytes.
+        let chunks = match self.nodes {
+            ..=8 => [1, 7, 100],
+            _ => [100, 300, 1_000],
+        };
+        network.stream_chunk = self.maybe(4, &chunks);
         network.mtu = self.maybe(4, &[300, 600, 1_200]);
         if !self.flips {
             network.flip = Share::default();
