@@ -73,7 +73,7 @@ fn detection(special: &str, fault: &str) -> f64 {
 
 #[test]
 fn the_root_is_the_member_that_these_tests_aim_at() {
-    let world = serf_sim::World::builder(1).nodes(60).joined().build();
+    let world = World::builder(1).nodes(60).joined().build();
     let root = world.name(ROOT).clone();
     let expected = serf_core::Dissemination::Batches { root };
     assert_eq!(world.node(0).unwrap().dissemination(), expected);
