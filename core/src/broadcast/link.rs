@@ -10,12 +10,12 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::congestion::{RoundTrip, Window};
+use super::congestion::{Flight, RoundTrip, Window};
 use super::ring::Sector;
 use crate::action::CommandId;
 use crate::context::Cx;
 use crate::context::peer::Peer;
-use crate::message::{Payload, Topic};
+use crate::message::Topic;
 use crate::time::Instant;
 
 /// Bytes that may be queued for a peer.
@@ -224,9 +224,10 @@ impl Link {
         self.in_flight.back().map_or(&[], |packet| &packet.items)
     }
 
-    /// Handles an ack and returns the packet's items; none if it has already timed out.
-    pub(super) fn on_ack(&mut self, seq: u32, round_trip: Duration) -> Vec<Item> {
-        self.round_trip.sample(round_trip);
+    /// Handles an ack and returns the packet's items; none if it has already timed out. `expected` is the
+    /// round-trip time of a new link.
+    pub(super) fn on_ack(&mut self, seq: u32, flight: Flight, expected: Duration) -> Vec<Item> {
+        self.round_trip.on_ack(flight, expected);
         self.timeouts = 0;
         self.unanswered_since = None;
         self.window.on_ack();
@@ -243,18 +244,11 @@ impl Link {
     /// Returns when the oldest packet in flight times out.
     pub(super) fn timeout_at(&self, cx: &Cx) -> Option<Instant> {
         let oldest = self.in_flight.front()?;
-        // In a partition, a relay sends directly to hundreds of silent peers with each batch.
-        let is_spare = |it: &Item| {
-            it.is_detour && Payload::decode(&it.payload).is_some_and(|it| it.is_batch())
-        };
-        if self.is_silent() && self.queue.front().is_some_and(is_spare) {
-            return Some(oldest.sent + cx.params.probe_interval);
-        }
         let timeout = self.round_trip.timeout();
         let failures = self.timeouts.max(self.losses);
         let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);
         let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
-        // The late acks of a paused peer must not delay a retransmission until the items expire.
+        // The late acks of an overloaded peer must not delay a retransmission until the items expire.
         let longest = cx.params.probe_interval * LIFETIME_PROBES / 2;
         Some(oldest.sent + timeout.max(backoff).min(longest))
     }
