@@ -51,11 +51,12 @@ impl Member {
     /// | Value | Member |
     /// |---|---|
     /// | a number, such as `0.1.4` | runs that release of this project |
+    /// | `0.1.0` to `0.1.3` | has the capabilities of that release |
     /// | `probably HashiCorp` | runs HashiCorp's Serf, or is restricted to memberlist's wire format |
     /// | `unknown` | has tags that leave no space for the number, or speaks protocol 2 |
     ///
-    /// A node that is driven directly must call [`Node::with_release`](crate::Node::with_release), or
-    /// it appears as 0.1.3. The runtimes do so.
+    /// A node from [`Node::new`](crate::Node::new) advertises no number.
+    /// [`Node::start`](crate::Node::start) and the runtimes do.
     #[must_use]
     pub fn release(&self) -> String {
         let profile = &self.profile;

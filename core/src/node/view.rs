@@ -46,6 +46,7 @@ impl Node {
 
     /// Returns whether a member that this node does not know has left, or was forced to leave, within the
     /// last five minutes.
+    #[doc(hidden)]
     #[must_use]
     pub fn has_pending_leave(&self, name: &str) -> bool {
         Name::new(name).is_ok_and(|name| self.members.has_pending_leave(&name))

@@ -101,7 +101,8 @@ impl Check for Deadlines {
     }
 
     fn verify(&mut self, world: &World) -> Verdict {
-        let woken_late = world.faults().pauses + world.faults().slow_downs > 0;
+        let takes_time = world.hosts.iter().any(|host| host.cpu.is_some());
+        let woken_late = takes_time || world.faults().pauses + world.faults().slow_downs > 0;
         self.stalls = 0;
         for node in 0..world.len() {
             self.stalls += world.node(node).map_or(0, |it| it.counters().stalls);
