@@ -19,13 +19,11 @@ use crate::pool::{Limits, spread};
 use crate::source::{Source, check_writable, write};
 use crate::{BadInput, Verdict, interrupt};
 
-/// The values of `detection_time` that are tried in turn, in seconds.
-const LADDER: [u64; 18] = [
-    2, 3, 4, 5, 6, 7, 8, 10, 12, 15, 20, 30, 45, 60, 90, 120, 300, 600,
-];
+/// The values of `detection_time` that are tried until one is safe, in seconds.
+const COARSE: [u64; 9] = [2, 4, 8, 15, 30, 60, 120, 300, 600];
 
-/// The climb ends after this many safe settings, so that the chart shows one beyond the first.
-const SAFE_SETTINGS: usize = 2;
+/// The values that are tried next, if they lie between that one and the one before.
+const FINE: [u64; 12] = [3, 5, 6, 7, 10, 12, 20, 25, 45, 90, 180, 450];
 
 /// The most work for one setting with an effort of 1. It takes up to a CPU-minute.
 const WORK: f64 = 12e6;
@@ -46,7 +44,7 @@ pub(crate) struct Args {
     /// The tolerable false failures per week, in the whole cluster
     #[arg(long, value_name = "RATE", value_parser = positive, default_value = "1")]
     per_week: f64,
-    /// The values of `detection_time` to try (default: from 2s up, until two are safe)
+    /// The values of `detection_time` to try (default: a search from 2s up)
     #[arg(long, value_name = "TIMES", value_delimiter = ',', value_parser = time)]
     detection_times: Vec<Duration>,
     /// Multiply the simulated work; more gives narrower bounds
@@ -118,7 +116,8 @@ pub(crate) fn tune(args: &Args) -> Result<Verdict, BadInput> {
         check_writable(path)?;
     }
     let seed = args.seed.unwrap_or(trial.seed);
-    let settings = assess(args, &candidates(args, &source)?, seed)?;
+    errln!("assessing the current settings, then one `detection_time` after the other");
+    let settings = search(args, &source, seed)?;
     let advice = Advice::new(&trial, settings, args.per_week, !interrupt::requested());
     match args.json {
         true => print_json(&advice),
@@ -132,60 +131,79 @@ pub(crate) fn tune(args: &Args) -> Result<Verdict, BadInput> {
     ))
 }
 
-/// A scenario, and the `detection_time` that replaces its own.
-type Candidate = (Option<Duration>, Trial);
-
-/// Returns the scenario as it is, and then with each `detection_time` in ascending order.
-fn candidates(args: &Args, source: &Source) -> Result<Vec<Candidate>, BadInput> {
-    let mut times = args.detection_times.clone();
-    if times.is_empty() {
-        times.extend(LADDER.map(Duration::from_secs));
-    }
+/// Returns the current settings, and then those that were tried in ascending order.
+fn search(args: &Args, source: &Source, seed: u64) -> Result<Vec<Setting>, BadInput> {
+    let is_given = !args.detection_times.is_empty();
+    let mut times = match is_given {
+        true => args.detection_times.clone(),
+        false => COARSE.map(Duration::from_secs).to_vec(),
+    };
     times.sort();
     times.dedup();
-    let mut all = vec![(None, source.load()?.of(0)?)];
-    for time in times {
-        let mut source = source.clone();
-        source.replace("config.detection_time", Span(time).to_string());
-        all.push((Some(time), source.load()?.of(0)?));
+    let candidates = Vec::from_iter([None].into_iter().chain(times.into_iter().map(Some)));
+    let mut found = assess(args, source, &candidates, seed)?;
+    if let [.., (Some(below), _), (Some(above), last)] = &found[..]
+        && last.is_safe()
+        && !is_given
+    {
+        let between = FINE.map(Duration::from_secs).into_iter();
+        let between = Vec::from_iter(between.filter(|it| below < it && it < above).map(Some));
+        found.extend(assess(args, source, &between, seed)?);
     }
-    Ok(all)
+    found.sort_by_key(|(time, _)| *time);
+    Ok(found.into_iter().map(|(_, setting)| setting).collect())
 }
 
-/// Assesses the candidates in order. The result does not depend on the number of jobs.
-fn assess(args: &Args, candidates: &[Candidate], seed: u64) -> Result<Vec<Setting>, BadInput> {
+/// A `detection_time` that replaces the scenario's settings, or `None` for those themselves.
+type Candidate = Option<Duration>;
+
+/// Assesses candidates in order: all that were given, or else until a `detection_time` is safe. The
+/// result does not depend on the number of jobs.
+fn assess(
+    args: &Args,
+    source: &Source,
+    candidates: &[Candidate],
+    seed: u64,
+) -> Result<Vec<(Candidate, Setting)>, BadInput> {
     let goal = Goal {
         per_week: args.per_week,
         work: (WORK * args.effort) as u64,
     };
-    let has_enough = AtomicBool::new(false);
-    let mut settings: Vec<Setting> = Vec::new();
+    let trials = candidates.iter().map(|it| with_detection_time(source, *it));
+    let trials = trials.collect::<Result<Vec<_>, _>>()?;
+    let is_done = AtomicBool::new(false);
+    let mut found = Vec::new();
     let mut error = None;
-    errln!("assessing the current settings, then one `detection_time` after the other");
     spread(
-        candidates.len() as u64,
+        trials.len() as u64,
         Limits::new(args.jobs, None),
         |nth, stop| {
-            let goes_on = &mut || !stop() && !has_enough.load(Ordering::Relaxed);
-            tune::assess(&candidates[nth as usize].1, goal, seed, goes_on).transpose()
+            let goes_on = &mut || !stop() && !is_done.load(Ordering::Relaxed);
+            tune::assess(&trials[nth as usize], goal, seed, goes_on).transpose()
         },
-        |bar, nth, result| {
-            if has_enough.load(Ordering::Relaxed) {
-                return;
+        |bar, nth, result| match result {
+            _ if is_done.load(Ordering::Relaxed) => {}
+            Ok(assessment) => {
+                let candidate = candidates[nth as usize];
+                let setting = Setting::new(candidate, assessment, args.per_week);
+                bar.suspend(|| errln!("  {}", setting.summary()));
+                let ends_search = candidate.is_some() && args.detection_times.is_empty();
+                is_done.store(ends_search && setting.is_safe(), Ordering::Relaxed);
+                found.push((candidate, setting));
             }
-            match result {
-                Ok(found) => {
-                    let setting = Setting::new(candidates[nth as usize].0, found, args.per_week);
-                    bar.suspend(|| errln!("  {}", setting.summary()));
-                    settings.push(setting);
-                }
-                Err(failure) => error = Some(BadInput(failure.to_string())),
+            Err(failure) => {
+                error = Some(BadInput(failure.to_string()));
+                is_done.store(true, Ordering::Relaxed);
             }
-            let tried = settings.iter().filter(|it| it.detection_time.is_some());
-            let is_at_top = tried.filter(|it| it.is_safe()).count() >= SAFE_SETTINGS;
-            let is_done = error.is_some() || is_at_top && args.detection_times.is_empty();
-            has_enough.store(is_done, Ordering::Relaxed);
         },
     );
-    error.map_or(Ok(settings), Err)
+    error.map_or(Ok(found), Err)
+}
+
+fn with_detection_time(source: &Source, time: Candidate) -> Result<Trial, BadInput> {
+    let mut source = source.clone();
+    if let Some(time) = time {
+        source.replace("config.detection_time", Span(time).to_string());
+    }
+    source.load()?.of(0)
 }

@@ -55,8 +55,8 @@ fn returning_nodes_that_form_a_second_cluster_fail_the_run() {
     );
     assert_eq!(
         wrong.found,
-        "there are 2 clusters with no address of each other: 4 of node 0, 1, 2, 3; 8 of node 4, 5, \
-         6, 7, 8, ..."
+        "there are 2 clusters with no address of each other: 4 of node-0, node-1, node-2, \
+         node-3; 8 of node-4, node-5, node-6, node-7, node-8, ..."
     );
     let bound = run(&format!("{text}[expect]\nconverged_within = \"60s\"")).failure;
     let found = bound.expect("they never agree").found;

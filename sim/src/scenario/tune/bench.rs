@@ -23,8 +23,8 @@ pub(super) const AFTERMATH: Duration = Duration::from_secs(5);
 /// The longest wait for a suspicion or a failure. It exceeds the longest `detection_time`.
 const PATIENCE: Duration = Duration::from_secs(3_600);
 
-const SILENT_HOSTS: usize = 30;
-const PROVOKED_SUSPICIONS: u64 = 100;
+const SILENT_HOSTS: usize = 20;
+const PROVOKED_SUSPICIONS: u64 = 40;
 
 /// How silent hosts are detected. Times are in seconds.
 #[derive(Debug)]
