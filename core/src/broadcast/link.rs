@@ -15,7 +15,7 @@ use super::ring::Sector;
 use crate::action::CommandId;
 use crate::context::Cx;
 use crate::context::peer::Peer;
-use crate::message::Topic;
+use crate::message::{Payload, Topic};
 use crate::time::Instant;
 
 /// Bytes that may be queued for a peer.
@@ -244,6 +244,13 @@ impl Link {
     /// Returns when the oldest packet in flight times out.
     pub(super) fn timeout_at(&self, cx: &Cx) -> Option<Instant> {
         let oldest = self.in_flight.front()?;
+        // In a partition, a relay sends directly to hundreds of silent peers with each batch.
+        let is_spare = |it: &Item| {
+            it.is_detour && Payload::decode(&it.payload).is_some_and(|it| it.is_batch())
+        };
+        if self.is_silent() && self.queue.front().is_some_and(is_spare) {
+            return Some(oldest.sent + cx.params.probe_interval);
+        }
         let timeout = self.round_trip.timeout();
         let failures = self.timeouts.max(self.losses);
         let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);

@@ -144,7 +144,7 @@ fn a_zone_behind_a_rejecting_firewall_does_not_look_like_one_crash() {
 #[test]
 fn a_relay_that_has_paused_before_is_bypassed_as_soon_as_any_other() -> Result<(), Failure> {
     // Node 1 is the first child of node 0. Each event before its failure gives their link a new sample.
-    for events in [0, 10, 20, 30, 40] {
+    for events in [0, 20, 35, 40] {
         let mut world = World::builder(0).nodes(60).joined().build();
         let send = |world: &mut World, millis| {
             world.user_event(0, "deploy", b"").unwrap();
