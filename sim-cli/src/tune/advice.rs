@@ -37,7 +37,7 @@ pub(crate) const METHOD: [&str; 4] = [
     "Counted: failures occurred. Long pauses were injected more often than they occur, and the count \
      was scaled back.",
     "Extrapolated: nothing failed. The figure assumes that the smallest margins fall off \
-     exponentially, and misses a cause that never came close. Bounded: nothing failed, but the margins \
+     exponentially, and its bound allows for delays too rare to be seen. Bounded: nothing failed, but the margins \
      allow no extrapolation.",
     "Margin: the time that was left until a failure when a refutation arrived. A dash means that no \
      suspicion was refuted.",

@@ -35,6 +35,9 @@ pub(super) struct Silence {
     pub(super) quickest: f64,
     /// The least time from the first suspicion until then.
     shortest_suspicion: f64,
+    /// The mean of delays that are too rare to be seen. Timeouts set their scale: it is half a probe
+    /// timeout.
+    pub(super) unseen_delay: f64,
 }
 
 impl Silence {
@@ -142,9 +145,11 @@ impl<'a> Bench<'a> {
             detections: Vec::new(),
             quickest: f64::MAX,
             shortest_suspicion: f64::MAX,
+            unseen_delay: 0.0,
         };
         while silence.detections.len() < SILENT_HOSTS && !self.is_stopped {
             let mut world = self.world()?;
+            silence.unseen_delay = world.params.probe_timeout.as_secs_f64() / 2.0;
             let hosts = self.few_nodes();
             for &host in &hosts {
                 let after = Duration::from_micros(below(&mut self.rng, 1_000_000));

@@ -138,13 +138,22 @@ impl Sample {
     }
 
     /// Returns the probability that one trial fails.
-    pub(super) fn chance(&self) -> (Bounds, Basis) {
+    ///
+    /// A lost packet or a paused relay can delay a refutation too rarely to show among the trials. The
+    /// upper bound allows for such delays, with a mean of `unseen_delay` seconds.
+    pub(super) fn chance(&self, unseen_delay: f64) -> (Bounds, Basis) {
         let counted = Bounds::of_count(self.failed).scaled(1.0 / self.tried.max(1) as f64);
         let counted = counted.at_most(1.0);
         if self.failed > 0 {
             return (counted, Basis::Counted);
         }
-        match self.extrapolate() {
+        let smallest = self.margins.iter().copied().fold(f64::MAX, f64::min);
+        let unseen = counted.high * libm::exp(-smallest / unseen_delay);
+        let fit = self.extrapolate().map(|fit| Bounds {
+            high: fit.high.max(unseen),
+            ..fit
+        });
+        match fit {
             Some(fit) if fit.high < counted.high => (fit, Basis::Extrapolated),
             _ => (counted, Basis::Bounded),
         }
@@ -211,7 +220,7 @@ mod tests {
     fn the_bounds_contain_the_true_probability_whether_or_not_anything_fails() {
         for (full, basis) in [(0.3, Basis::Counted), (2.0, Basis::Extrapolated)] {
             let truth = libm::exp(-full / 0.1);
-            let chances = Vec::from_iter((0..100).map(|seed| delayed(full, seed).chance()));
+            let chances = Vec::from_iter((0..100).map(|seed| delayed(full, seed).chance(0.01)));
             let contains = |it: &&(Bounds, Basis)| (it.0.low..=it.0.high).contains(&truth);
             assert!(chances.iter().filter(contains).count() >= 90, "{full}");
             assert!(chances.iter().filter(|it| it.1 == basis).count() >= 90);
@@ -219,14 +228,22 @@ mod tests {
     }
 
     #[test]
+    fn equal_margins_do_not_rule_out_a_delay_that_was_too_rare_to_be_seen() {
+        let mut sample = Sample::default();
+        (0..100).for_each(|_| sample.add(Outcome::Refuted(1.0)));
+        let (chance, _) = sample.chance(0.25);
+        assert!(chance.estimate < 1e-9 && chance.high > 5e-4, "{chance:?}");
+    }
+
+    #[test]
     fn few_margins_or_one_of_zero_are_not_extrapolated() {
         let mut few = Sample::default();
         (0..19).for_each(|_| few.add(Outcome::Refuted(5.0)));
-        assert_eq!(few.chance().1, Basis::Bounded);
+        assert_eq!(few.chance(0.01).1, Basis::Bounded);
         let mut many = delayed(5.0, 1);
-        assert!(many.chance().0.high < 1e-6);
+        assert!(many.chance(0.01).0.high < 1e-6);
         many.add(Outcome::Unsuspected(-0.01));
-        assert_eq!(many.chance().1, Basis::Bounded);
-        assert!(many.chance().0.high > 3e-3);
+        assert_eq!(many.chance(0.01).1, Basis::Bounded);
+        assert!(many.chance(0.01).0.high > 3e-3);
     }
 }

@@ -164,14 +164,14 @@ struct Others {
 }
 
 impl Others {
-    fn cause(&self) -> Cause {
+    fn cause(&self, unseen_delay: f64) -> Cause {
         let weeks = self.seconds / WEEK;
         let suspicions = Bounds::of_count(self.seen.tried).scaled(1.0 / weeks);
         let counted = Bounds::of_count(self.seen.failed).scaled(1.0 / weeks);
         let all = self.seen.merged(&self.provoked);
         let (failures_per_week, basis) = match self.seen.failed {
             0 => {
-                let (chance, basis) = all.chance();
+                let (chance, basis) = all.chance(unseen_delay);
                 (suspicions.times(chance).at_most(counted.high), basis)
             }
             _ => (counted, Basis::Counted),
@@ -188,8 +188,8 @@ impl Others {
 }
 
 fn summary(silence: &bench::Silence, strata: &[Stratum], others: &Others) -> Assessment {
-    let mut causes = Stratum::causes(strata);
-    causes.push(others.cause());
+    let mut causes = Stratum::causes(strata, silence.unseen_delay);
+    causes.push(others.cause(silence.unseen_delay));
     let samples = strata.iter().map(|it| &it.sample).chain([&others.seen]);
     let refuted = samples.filter_map(|it| it.smallest_refutation);
     Assessment {

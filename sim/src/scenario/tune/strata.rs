@@ -109,11 +109,11 @@ impl Stratum {
 
     /// Returns what each stratum causes. A shorter pause is no more dangerous than a longer one, so a
     /// stratum without failures takes the bound of the next one, if that is lower.
-    pub(super) fn causes(strata: &[Self]) -> Vec<Cause> {
+    pub(super) fn causes(strata: &[Self], unseen_delay: f64) -> Vec<Cause> {
         let mut causes = Vec::new();
         let mut longer: Option<(Bounds, Basis)> = None;
         for stratum in strata.iter().rev() {
-            let (mut chance, mut basis) = stratum.sample.chance();
+            let (mut chance, mut basis) = stratum.sample.chance(unseen_delay);
             let can_inherit = stratum.to_share > 0.0 && basis != Basis::Counted;
             if let Some((limit, its_basis)) =
                 longer.filter(|it| can_inherit && it.0.high < chance.high)
