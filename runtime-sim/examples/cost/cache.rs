@@ -10,7 +10,19 @@ use serf_sim_runtime::Result;
 
 const SECOND: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(2);
+const REPLICAS: usize = 2;
 const SEEDS: [&str; 3] = ["node-0", "node-1", "node-2"];
+
+/// What a node does besides serving requests.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Load {
+    /// It only follows the members.
+    Idle,
+    /// One request a second, to the first owner of a new key.
+    Plain,
+    /// It writes each key to two owners, and all that it holds again after each change of members.
+    Replicated,
+}
 
 pub(crate) struct Cache {
     node: Handle,
@@ -30,14 +42,14 @@ impl Cache {
         })
     }
 
-    /// Serves requests and follows the members. With `writes`, it also writes.
-    pub(crate) async fn run(&self, writes: bool) -> Result {
+    pub(crate) async fn run(&self, load: Load) -> Result {
         let requests = self.node.subscribe([EventFilter::Requests]);
         let work = async {
             self.node.join_retrying(&SEEDS, SECOND).await?;
-            match writes {
-                true => or(self.hand_over(), self.write()).await,
-                false => self.hand_over().await,
+            match load {
+                Load::Idle => self.hand_over().await,
+                Load::Plain => self.write(1).await,
+                Load::Replicated => or(self.hand_over(), self.write(REPLICAS)).await,
             }
         };
         or(self.serve(requests), work).await
@@ -53,8 +65,8 @@ impl Cache {
         Ok(self.node.ended().await?)
     }
 
-    /// Stores a value on its two owners. Returns `true` if both have it.
-    async fn put(&self, key: &[u8], value: &[u8]) -> bool {
+    /// Stores a value on one or two owners. Returns `true` if they have it.
+    async fn put(&self, key: &[u8], value: &[u8], replicas: usize) -> bool {
         let entry = [key, value].concat();
         let store = async |owner: Option<&Member>| {
             let Some(owner) = owner else { return true };
@@ -63,16 +75,16 @@ impl Cache {
                 .update(|count| count + u64::from(reply.is_ok()));
             reply.is_ok()
         };
-        let owners = self.view.owners(key, 2);
+        let owners = self.view.owners(key, replicas);
         zip(store(owners.first()), store(owners.get(1))).await == (true, true)
     }
 
-    async fn write(&self) -> Result {
+    async fn write(&self, replicas: usize) -> Result {
         let phase = Duration::from_millis(self.node.random() % 1_000);
         self.node.sleep(phase).await?;
         loop {
             let key = self.node.random().to_le_bytes();
-            zip(self.put(&key, b"value"), self.node.sleep(SECOND))
+            zip(self.put(&key, b"value", replicas), self.node.sleep(SECOND))
                 .await
                 .1?;
         }
@@ -89,7 +101,7 @@ impl Cache {
                 is_done = true;
                 let values = self.values.borrow().clone();
                 for (key, value) in values {
-                    is_done &= self.put(&key, &value).await;
+                    is_done &= self.put(&key, &value, REPLICAS).await;
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Measures the CPU time that it takes to simulate a cache.
 //!
 //! ```text
-//! cargo run --release -p serf-sim-runtime --features benchmarks --example cost -- CASE NODES
+//! cargo run --release -p serf-sim-runtime --features benchmarks --example cost -- CASE NODES [replicated]
 //! ```
 //!
 //! | Case | Runs |
@@ -10,6 +10,8 @@
 //! | `partition` | a minute, in which a tenth of the nodes are cut off for 20 s |
 //! | `halves` | the same with half of the nodes |
 //! | `idle` | a minute without writes, and the same without a service |
+//!
+//! Each node makes one request a second. With `replicated` it makes two, and many more after a change.
 
 mod cache;
 
@@ -21,35 +23,37 @@ use rustix::time::{ClockId, clock_gettime};
 use serf_sim_runtime::{Options, Result, Simulation, Trial, random_faults};
 use serf_turmoil::RandomFaults;
 
-use self::cache::Cache;
+use self::cache::{Cache, Load};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 fn main() -> Result {
     let args = Vec::from_iter(std::env::args().skip(1));
-    let [case, nodes] = &args[..] else {
-        return Err("expected arguments: faults|partition|halves|idle NODES".into());
+    let (case, nodes, load) = match &args[..] {
+        [case, nodes] => (case, nodes, Load::Plain),
+        [case, nodes, load] if load == "replicated" => (case, nodes, Load::Replicated),
+        _ => return Err("expected: faults|partition|halves|idle NODES [replicated]".into()),
     };
     let nodes = nodes.parse()?;
     let minute = format!("lasts = '1m'\ncluster = {{ nodes = {nodes}, joined = true }}\n");
     let partition = |side| {
         let fault = format!("fault = [{{ at = '10s', for = '20s', partition.side = '{side}' }}]");
         let scenario = Trial::parse(&(minute.clone() + &fault))?;
-        measure("cache", || simulate(&scenario, 1, true))?;
+        measure("cache", || simulate(&scenario, 1, load))?;
         measure("world alone", || run_bare(&scenario))
     };
     match &**case {
         "faults" => (0..3).try_for_each(|seed| {
             let scenario = random_faults(seed, nodes, MINUTE);
-            measure("simulator", || simulate(&scenario, seed, true))?;
-            measure("turmoil", || run_on_turmoil(seed, nodes))
+            measure("simulator", || simulate(&scenario, seed, load))?;
+            measure("turmoil", || run_on_turmoil(seed, nodes, load))
         }),
         "partition" => partition("10%"),
         "halves" => partition("50%"),
         "idle" => {
             let scenario = Trial::parse(&minute)?;
             measure("world alone", || run_bare(&scenario))?;
-            measure("cache", || simulate(&scenario, 1, false))
+            measure("cache", || simulate(&scenario, 1, Load::Idle))
         }
         _ => Err(format!("unknown case '{case}'").into()),
     }
@@ -70,10 +74,10 @@ fn run_bare(scenario: &Trial) -> Result {
     }
 }
 
-fn simulate(scenario: &Trial, seed: u64, writes: bool) -> Result {
+fn simulate(scenario: &Trial, seed: u64, load: Load) -> Result {
     let replies = Rc::new(Cell::new(0));
     let counted = Rc::clone(&replies);
-    let report = Simulation::new(Cache::start, async move |it: &Cache| it.run(writes).await)
+    let report = Simulation::new(Cache::start, async move |it: &Cache| it.run(load).await)
         .every(MINUTE, move |cluster| {
             counted.set(cluster.iter().map(|(_, it)| it.replies.get()).sum());
             Ok(())
@@ -83,14 +87,14 @@ fn simulate(scenario: &Trial, seed: u64, writes: bool) -> Result {
     Ok(())
 }
 
-fn run_on_turmoil(seed: u64, nodes: usize) -> Result {
+fn run_on_turmoil(seed: u64, nodes: usize, load: Load) -> Result {
     let names = Vec::from_iter((0..nodes).map(|n| format!("node-{n}")));
     let mut sim = serf_turmoil::builder(seed).build();
     for name in names.clone() {
         let options = Options::new(&name);
         sim.host(name, move || {
             let binding = serf_turmoil::bind(options.clone());
-            async { Cache::start(binding.await?).await?.run(true).await }
+            async move { Cache::start(binding.await?).await?.run(load).await }
         });
     }
     RandomFaults::new(seed, names).run(&mut sim)

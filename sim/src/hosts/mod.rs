@@ -22,7 +22,7 @@ mod usage;
 
 use std::ops::{Deref, DerefMut};
 
-use serf_core::{Identity, Instant, Node, Params, ProfilePool, Request};
+use serf_core::{Identity, Instant, Member, Node, Params, ProfilePool, Request, Status};
 
 pub(crate) use clusters::Clusters;
 pub(crate) use directory::Directory;
@@ -93,13 +93,16 @@ impl Hosts {
         self.all.push(Host::new(identity, params));
     }
 
-    /// Records whether a node is still saturated after a fault: stale members fill its table, or it
-    /// probes at the highest health score. The settling time assumes neither.
-    pub(crate) fn note_saturation(&mut self, now: Instant) {
+    /// Records whether a node is still saturated after a fault: its table is full and still lists a
+    /// former name as alive, or it probes at the highest health score. The settling time assumes neither.
+    pub(crate) fn note_saturation(&mut self, directory: &Directory, now: Instant) {
+        let is_stale =
+            |it: Member| it.status() == Status::Alive && directory.owner(it.name()).is_none();
         let is_saturated = |node: &Node| {
             let members = node.alive_count();
             let params = node.params();
-            let is_full = members > self.len() && members >= params.max_members as usize;
+            let has_room = node.member_count() < params.max_members as usize;
+            let is_full = !has_room && node.members().any(is_stale);
             let score = node.health_score();
             let is_slowest = members > 1 && score > 0 && score + 1 == params.awareness_max;
             is_full || is_slowest

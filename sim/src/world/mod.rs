@@ -147,7 +147,8 @@ impl World {
 
     fn sample(&mut self) {
         self.hosts.note_reunions(self.engine.now());
-        self.hosts.note_saturation(self.engine.now());
+        self.hosts
+            .note_saturation(&self.directory, self.engine.now());
         let full = self.observers.count_sample();
         self.run_checks(|checks, world| {
             checks.sample(world);
