@@ -22,7 +22,7 @@ use crate::{BadInput, Verdict, interrupt};
 /// The values of `detection_time` that are tried until one is safe, in seconds.
 const COARSE: [u64; 9] = [2, 4, 8, 15, 30, 60, 120, 300, 600];
 
-/// The values that are tried next, if they lie between that one and the one before.
+/// The values between that one and the one before are tried next, downwards, until one is not safe.
 const FINE: [u64; 12] = [3, 5, 6, 7, 10, 12, 20, 25, 45, 90, 180, 450];
 
 /// The most work for one setting with an effort of 1. It takes up to a CPU-minute.
@@ -141,14 +141,15 @@ fn search(args: &Args, source: &Source, seed: u64) -> Result<Vec<Setting>, BadIn
     times.sort();
     times.dedup();
     let candidates = Vec::from_iter([None].into_iter().chain(times.into_iter().map(Some)));
-    let mut found = assess(args, source, &candidates, seed)?;
+    let is_last = |it: &Setting| !is_given && it.detection_time.is_some() && it.is_safe();
+    let mut found = assess(args, source, &candidates, seed, &is_last)?;
     if let [.., (Some(below), _), (Some(above), last)] = &found[..]
         && last.is_safe()
         && !is_given
     {
-        let between = FINE.map(Duration::from_secs).into_iter();
+        let between = FINE.map(Duration::from_secs).into_iter().rev();
         let between = Vec::from_iter(between.filter(|it| below < it && it < above).map(Some));
-        found.extend(assess(args, source, &between, seed)?);
+        found.extend(assess(args, source, &between, seed, &|it| !it.is_safe())?);
     }
     found.sort_by_key(|(time, _)| *time);
     Ok(found.into_iter().map(|(_, setting)| setting).collect())
@@ -157,13 +158,14 @@ fn search(args: &Args, source: &Source, seed: u64) -> Result<Vec<Setting>, BadIn
 /// A `detection_time` that replaces the scenario's settings, or `None` for those themselves.
 type Candidate = Option<Duration>;
 
-/// Assesses candidates in order: all that were given, or else until a `detection_time` is safe. The
-/// result does not depend on the number of jobs.
+/// Assesses candidates in order, up to the first that `is_last`. The result does not depend on the
+/// number of jobs.
 fn assess(
     args: &Args,
     source: &Source,
     candidates: &[Candidate],
     seed: u64,
+    is_last: &dyn Fn(&Setting) -> bool,
 ) -> Result<Vec<(Candidate, Setting)>, BadInput> {
     let goal = Goal {
         per_week: args.per_week,
@@ -187,8 +189,7 @@ fn assess(
                 let candidate = candidates[nth as usize];
                 let setting = Setting::new(candidate, assessment, args.per_week);
                 bar.suspend(|| errln!("  {}", setting.summary()));
-                let ends_search = candidate.is_some() && args.detection_times.is_empty();
-                is_done.store(ends_search && setting.is_safe(), Ordering::Relaxed);
+                is_done.store(is_last(&setting), Ordering::Relaxed);
                 found.push((candidate, setting));
             }
             Err(failure) => {
