@@ -10,10 +10,9 @@ use crate::distribution::{Numbers, share};
 use crate::failure::Failed;
 use crate::gate::{Comparison, Subject};
 use crate::harm;
-use crate::run::print_checks;
 use crate::seeds::{Part, Seeds};
 use crate::stored::FORMAT;
-use crate::table::{TOO_FEW, heading, optional, table};
+use crate::table::{TOO_FEW, heading, optional, print_checks, table};
 
 /// The most failures that are listed. Later ones are only counted, so that memory stays bounded.
 const MAX_FAILURES: usize = 1_000;

@@ -1,6 +1,5 @@
 //! `serf-sim run`: one scenario with one seed.
 
-use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::time::Instant;
 
@@ -18,7 +17,9 @@ use crate::output::print_json;
 use crate::page::Page;
 use crate::resources::Resources;
 use crate::source::{Source, check_writable, write};
-use crate::table::{TOO_FEW, columns, heading, number, optional, rank, seconds, table};
+use crate::table::{
+    TOO_FEW, columns, heading, number, optional, print_checks, rank, seconds, table,
+};
 use crate::trace::{self, TraceFile};
 use crate::{BadInput, Verdict, harm, interrupt, stored};
 
@@ -221,14 +222,5 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
             .into_iter()
             .chain(TAIL.map(|(name, _)| name));
         outln!("\n{}{TOO_FEW}", table(head, times));
-    }
-}
-
-pub(crate) fn print_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
-    outln!("\ncheck counters:");
-    for (check, tally) in checks {
-        let tally = tally.iter().map(|(what, n)| format!("{n} {what}"));
-        let line = format!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));
-        outln!("{}", heading(&line));
     }
 }

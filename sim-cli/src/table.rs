@@ -1,5 +1,7 @@
 //! Plain-text tables.
 
+use std::collections::BTreeMap;
+
 /// Formats rows with the first column left-aligned and the others right-aligned.
 pub(crate) fn columns(rows: &[Vec<String>]) -> String {
     let count = rows.iter().map(Vec::len).max().unwrap_or(0);
@@ -92,5 +94,15 @@ pub(crate) fn number(value: f64) -> String {
         big if big >= 1_000.0 => format!("{value:.0}"),
         middle if middle >= 10.0 => format!("{value:.1}"),
         _ => format!("{value:.3}"),
+    }
+}
+
+/// Prints the counters of each check.
+pub(crate) fn print_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
+    outln!("\ncheck counters:");
+    for (check, tally) in checks {
+        let tally = tally.iter().map(|(what, n)| format!("{n} {what}"));
+        let line = format!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));
+        outln!("{}", heading(&line));
     }
 }
