@@ -11,8 +11,11 @@ use crate::failure::Failed;
 use crate::gate::{Comparison, Subject};
 use crate::harm;
 use crate::seeds::{Part, Seeds};
-use crate::stored::FORMAT;
 use crate::table::{TOO_FEW, heading, optional, print_checks, table};
+
+/// The format version. Version 1 had no such field, and counted a false positive only if neither
+/// node had had a fault in the previous minute.
+pub(crate) const FORMAT: u64 = 2;
 
 /// The most failures that are listed. Later ones are only counted, so that memory stays bounded.
 const MAX_FAILURES: usize = 1_000;
@@ -22,7 +25,7 @@ type Counts = BTreeMap<String, u64>;
 /// The results of one or more shards.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Results {
-    /// See [`FORMAT`](crate::stored::FORMAT).
+    /// See [`FORMAT`].
     #[serde(default)]
     pub(crate) format: u64,
     /// The arguments that select the scenario, or empty for random scenarios.

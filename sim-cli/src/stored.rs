@@ -7,13 +7,9 @@ use serde::{Deserialize, Serialize};
 use serf_sim::scenario::{Report, Required, Trial};
 
 use crate::resources::Resources;
-use crate::results::Results;
+use crate::results::{FORMAT, Results};
 use crate::source::read_results;
 use crate::{BadInput, Verdict};
-
-/// The format version. Version 1 had no such field, and counted a false positive only if neither
-/// node had had a fault in the previous minute.
-pub(crate) const FORMAT: u64 = 2;
 
 /// The JSON result of a run.
 #[derive(Serialize)]
