@@ -55,6 +55,7 @@ impl HostFault {
     }
 
     /// Returns a readable label.
+    #[doc(hidden)]
     #[must_use]
     pub fn label(&self) -> String {
         let kind = self.kind().replace('_', " ");

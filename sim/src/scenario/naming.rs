@@ -8,6 +8,7 @@ const NAMED: usize = 3;
 
 impl Trial {
     /// Returns the name that each node starts with.
+    #[doc(hidden)]
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         let list = self.roster.list(self.cluster.nodes);
