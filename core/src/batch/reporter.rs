@@ -103,7 +103,7 @@ impl Reporter {
     ) -> Vec<Report> {
         let mut due = Vec::new();
         for mut sent in mem::take(&mut self.in_flight) {
-            if tree.is_unresponsive(sent.root) {
+            if tree.is_unresponsive(sent.root, cx) {
                 due.push(sent.report);
             } else if cx.now < sent.deadline {
                 self.in_flight.push(sent);

@@ -1,6 +1,6 @@
 //! The choice of the root: the member that collects updates and broadcasts them.
 //!
-//! It is the live member with the lowest name hash that acknowledges reports. Nodes with
+//! It is the live member with the lowest name hash that acknowledges reports promptly. Nodes with
 //! equal views choose the same one, and so does each side of a partition. Several roots at once cost
 //! traffic, and nothing else.
 //!
@@ -69,7 +69,7 @@ impl Roots {
             .chain(recent)
             .filter_map(|it| Some((it.slot, it.record(members)?)))
             .filter(|(_, it)| it.profile.batches && !it.is_leaving())
-            .filter(|(_, it)| !tree.is_unresponsive(it.profile.id))
+            .filter(|(_, it)| !tree.is_unresponsive(it.profile.id, cx))
             .nth(rank)
     }
 

@@ -117,9 +117,10 @@ impl Broadcast {
         }
     }
 
-    /// Returns true if a peer has stopped acknowledging.
-    pub(crate) fn is_unresponsive(&self, peer: PeerId) -> bool {
-        self.links.get(peer).is_some_and(Link::is_silent)
+    /// Returns true if a peer has stopped acknowledging, or takes longer than a probe timeout.
+    pub(crate) fn is_unresponsive(&self, peer: PeerId, cx: &Cx) -> bool {
+        let is_late = |it: &Link| it.is_silent() || it.delay(cx.now) > cx.params.probe_timeout;
+        self.links.get(peer).is_some_and(is_late)
     }
 
     /// Returns true if something is queued for a peer, or in flight to it.

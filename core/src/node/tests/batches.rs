@@ -317,8 +317,7 @@ fn a_root_with_a_slow_uplink_is_passed_over() {
             .unwrap();
     }
     cluster.run(10 * SECOND);
-    // The report times out after 700 ms, and the first root's batch would take four seconds.
-    assert_eq!(refute(&mut cluster, member, 3 * SECOND / 4), NODES);
+    assert_eq!(refute(&mut cluster, member, SECOND / 2), NODES);
 }
 
 /// A dead message in the member's own name would be a leave.
