@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::panic::AssertUnwindSafe;
+use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use async_channel::{Receiver, Sender, WeakSender, bounded};
+use futures_channel::oneshot;
 use futures_lite::{StreamExt, future};
 use serf_core::keyring::Keyring;
 use serf_core::{
@@ -134,17 +135,21 @@ pub(crate) struct UserEvent {
 
 /// The reply channel of one command. Dropping it reports that the node has stopped.
 #[derive(Debug)]
-pub(crate) struct Reply<T>(Sender<T>);
+pub(crate) struct Reply<T>(oneshot::Sender<T>);
+
+// A reply is sent whole or not at all, so a panic cannot leave one in a broken state.
+impl<T> UnwindSafe for Reply<T> {}
+impl<T> RefUnwindSafe for Reply<T> {}
 
 impl<T> Reply<T> {
     pub(crate) fn send(self, answer: T) {
         // Fails only if the caller's future was dropped.
-        let _ = self.0.try_send(answer);
+        let _ = self.0.send(answer);
     }
 
     /// Returns true if the caller's future was dropped.
     pub(crate) fn is_abandoned(&self) -> bool {
-        self.0.is_closed()
+        self.0.is_canceled()
     }
 }
 
@@ -157,12 +162,15 @@ impl CommandSender {
         &self,
         kind: impl FnOnce(Reply<T>) -> Kind,
     ) -> Result<T, Stopped> {
-        self.submit(kind).await.recv().await.map_err(|_| Stopped)
+        self.submit(kind).await.await.map_err(|_| Stopped)
     }
 
     /// Queues a command and returns the channel of its reply, which closes if the node stops.
-    pub(crate) async fn submit<T>(&self, kind: impl FnOnce(Reply<T>) -> Kind) -> Receiver<T> {
-        let (reply, answer) = bounded(1);
+    pub(crate) async fn submit<T>(
+        &self,
+        kind: impl FnOnce(Reply<T>) -> Kind,
+    ) -> oneshot::Receiver<T> {
+        let (reply, answer) = oneshot::channel();
         let _ = self.send(kind(Reply(reply))).await;
         answer
     }

@@ -189,7 +189,7 @@ impl Handle {
         }
         let mut results = Vec::with_capacity(replies.len());
         for reply in replies {
-            results.push(reply.recv().await.unwrap_or_else(|_| Err(Stopped.into())));
+            results.push(reply.await.unwrap_or_else(|_| Err(Stopped.into())));
         }
         results
     }
