@@ -6,10 +6,12 @@
 //! and this agent was stopped.
 
 use std::fs;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use serf_tokio::Stats;
+use tokio::sync::Notify;
 
 use super::Agent;
 use crate::config::Settings;
@@ -31,6 +33,7 @@ pub(super) struct KeyAge {
     /// The messages that an idle node sends per second.
     at_rest: f64,
     since: Mutex<Since>,
+    keyring_changed: Notify,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -52,11 +55,17 @@ impl KeyAge {
         Self {
             at_rest: PER_PROBE / settings.protocol.probe_interval.as_secs_f64(),
             since: Mutex::new(Since::Before(age.unwrap_or_default())),
+            keyring_changed: Notify::new(),
         }
     }
 
-    /// Records that the keys have changed.
-    pub(super) fn renew(&self) {
+    /// Has [`follow_primary`] read the keyring again.
+    pub(super) fn on_keyring_changed(&self) {
+        self.keyring_changed.notify_one();
+    }
+
+    /// Records that the primary key has changed.
+    fn renew(&self) {
         *lock(&self.since) = Since::Now;
     }
 
@@ -77,6 +86,22 @@ impl KeyAge {
             Since::Sent(before) => sent.saturating_sub(before) as f64,
         };
         of_each * members as f64
+    }
+}
+
+/// Restarts the count whenever another key becomes the primary. A rotation that only gets as far as
+/// installing a key must not end the warning.
+pub(crate) async fn follow_primary(agent: Arc<Agent>) {
+    // A hash, so that no copy of a removed key stays in memory.
+    let hasher = RandomState::new();
+    let mut known = None;
+    while let Ok(keyring) = agent.handle.keyring().await {
+        let primary = keyring.map(|it| hasher.hash_one(it.primary().as_bytes()));
+        if known.is_some() && known != primary {
+            agent.key_age.renew();
+        }
+        known = primary;
+        agent.key_age.keyring_changed.notified().await;
     }
 }
 
@@ -114,6 +139,7 @@ mod tests {
         KeyAge {
             at_rest: PER_PROBE,
             since: Mutex::new(Since::Before(DAY * days)),
+            keyring_changed: Notify::new(),
         }
     }
 

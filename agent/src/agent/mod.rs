@@ -162,7 +162,7 @@ impl Agent {
             self.handlers.set_tags(member.tags());
         }
         if let Event::KeyringChanged = event {
-            self.key_age.renew();
+            self.key_age.on_keyring_changed();
         }
         self.stories.note(self.handle.name(), event);
         self.losses.note(event, &self.stories);

@@ -146,6 +146,7 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
         tokio::spawn(storage::watch(Arc::clone(&agent)));
     }
     if settings.keyring.is_some() || settings.keyring_file.is_some() {
+        tokio::spawn(key_age::follow_primary(Arc::clone(&agent)));
         tokio::spawn(key_age::watch(Arc::clone(&agent)));
     }
     tokio::spawn(reaper::run());

@@ -164,9 +164,10 @@ fn a_key_that_was_used_for_too_long_is_a_warning_until_it_is_changed() {
     assert!(used() > 1.0);
 
     let new = stdout(&run(Which::Ours, &["keygen"]));
-    for step in ["-install", "-use"] {
-        keys(&other, &[step, new.trim()]);
-    }
+    keys(&other, &["-install", new.trim()]);
+    agent.process.wait_for("The keys of this node changed");
+    assert!(used() > 1.0, "the old key is still in use");
+    keys(&other, &["-use", new.trim()]);
     eventually("no warning", || {
         let health = get(http, "/healthz");
         let warns = health.contains("warnings");
