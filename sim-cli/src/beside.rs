@@ -8,6 +8,8 @@ use crate::table::{heading, optional, rank, table};
 pub(crate) struct Beside {
     /// The overrides, as they were given.
     pub(crate) label: String,
+    /// The same as options of a command.
+    pub(crate) arguments: String,
     pub(crate) scenario: Trial,
     pub(crate) report: Report,
 }

@@ -16,7 +16,7 @@ use crate::failure::{Failed, repeat};
 use crate::output::print_json;
 use crate::page::Page;
 use crate::resources::Resources;
-use crate::source::{Source, check_writable, write};
+use crate::source::{Source, check_writable, options, write};
 use crate::table::{
     TOO_FEW, columns, heading, number, optional, print_checks, rank, seconds, table,
 };
@@ -83,6 +83,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
         other_failure = Failed::of(&scenario, &report, &other_source.arguments());
         Beside {
             label,
+            arguments: options("--beside", &args.beside),
             scenario,
             report,
         }
@@ -152,12 +153,13 @@ fn write_page(
 ) -> Result<(), BadInput> {
     // A world that could not be built has no checks.
     let empty = Chronicle::default();
+    let arguments = source.arguments() + beside.map_or("", |it| &it.arguments);
     let page = Page {
         name: source.scenario.as_deref().unwrap_or("drawn"),
         scenario,
         report,
         chronicle: world.find_check().unwrap_or(&empty),
-        repeat: &repeat(&source.arguments(), report.seed),
+        repeat: &repeat(&arguments, report.seed),
         beside,
     };
     write(path, &page.html())

@@ -118,11 +118,17 @@ impl Source {
         for fault in &self.faults {
             out.push_str(&format!(" --fault {}", quoted(&fault.to_string())));
         }
-        for (key, value) in &self.set {
-            out.push_str(&format!(" --set {}", quoted(&format!("{key}={value}"))));
-        }
-        out
+        out + &options("--set", &self.set)
     }
+}
+
+/// Returns an option for each pair, as a shell reads them, each after a space.
+pub(crate) fn options(name: &str, pairs: &[(String, String)]) -> String {
+    let mut out = String::new();
+    for (key, value) in pairs {
+        out.push_str(&format!(" {name} {}", quoted(&format!("{key}={value}"))));
+    }
+    out
 }
 
 impl Scenarios {

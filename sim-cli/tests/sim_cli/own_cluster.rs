@@ -89,6 +89,10 @@ fn a_run_is_shown_beside_the_model_of_hashicorps_agent() {
         "{said}"
     );
     assert!(page.contains("Beside config.preset=hashicorp") && page.contains("is a model"));
+    assert!(
+        page.contains("--beside "),
+        "its command repeats both runs: {page}"
+    );
 }
 
 #[test]
