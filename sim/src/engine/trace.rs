@@ -99,6 +99,11 @@ impl Trace {
                 self.bytes(from.as_bytes());
                 self.bytes(payload);
             }
+            Event::Request(request) => {
+                self.bytes(request.from.as_bytes());
+                self.bytes(&request.payload);
+                self.word(request.timeout.as_nanos() as u64);
+            }
             // Rare events are hashed by their `Debug` text, which also covers fields that are added
             // later.
             other => self.bytes(format!("{other:?}").as_bytes()),
