@@ -26,6 +26,9 @@ pub struct Progress {
 /// The interval between progress reports.
 const STEP: Duration = Duration::from_secs(1);
 
+/// The work after which a step is interrupted for a further report.
+const OCCURRENCES_PER_REPORT: u64 = 10_000;
+
 /// Nodes join within this time, plus the settling time, or the run has failed.
 const JOINING: Duration = Duration::from_secs(60);
 
@@ -45,8 +48,8 @@ impl Scenario {
         self.run_watched(seed, &mut |_| true)
     }
 
-    /// Runs the scenario, calling `watch` every simulated second. Stops early if it returns
-    /// `false`.
+    /// Runs the scenario, calling `watch` every simulated second, and more often while a cluster of
+    /// 1,000 nodes or more is busy. Stops early if it returns `false`.
     pub fn run_watched(&self, seed: u64, watch: &mut dyn FnMut(Progress) -> bool) -> Report {
         self.run_observed(seed, Vec::new(), watch).0
     }
@@ -241,14 +244,50 @@ impl Run<'_> {
         self.start.map_or(Duration::ZERO, |it| at.since(it))
     }
 
+    fn progress(&self) -> Progress {
+        Progress {
+            passed: self.passed(),
+            total: self.total.max(self.passed()),
+        }
+    }
+
     fn report_progress(&mut self) {
-        let (passed, total) = (self.passed(), self.total.max(self.passed()));
-        self.report.stopped |= !(self.watch)(Progress { passed, total });
+        let progress = self.progress();
+        self.report.stopped = self.report.stopped || !(self.watch)(progress);
+    }
+
+    /// Returns the world, and a function that decides whether a step goes on. It asks `watch` only if the
+    /// step is a lot of work.
+    fn watched(&mut self) -> (&mut World, impl FnMut(&World) -> bool) {
+        let progress = self.progress();
+        let mut asked_at = self.world.occurrences();
+        let stopped = &mut self.report.stopped;
+        let watch = &mut *self.watch;
+        let goes_on = move |world: &World| {
+            if world.occurrences() - asked_at >= OCCURRENCES_PER_REPORT {
+                asked_at = world.occurrences();
+                *stopped |= !watch(progress);
+            }
+            !*stopped
+        };
+        (self.world, goes_on)
+    }
+
+    /// Runs for `time`, unless the run is stopped.
+    fn step(&mut self, time: Duration) -> Result<(), Failure> {
+        let (world, mut goes_on) = self.watched();
+        world.run_while(world.now() + time, &mut goes_on).map(drop)
+    }
+
+    /// Runs for up to `limit`, and returns `true` once all views agree.
+    fn step_to_agreement(&mut self, limit: Duration) -> Result<bool, Failure> {
+        let (world, mut goes_on) = self.watched();
+        Ok(world.converge_while(limit, &mut goes_on)?.is_some())
     }
 
     fn until(&mut self, end: Duration) -> Result<(), Failure> {
         while self.passed() < end && !self.report.stopped {
-            self.world.run_for(STEP.min(end - self.passed()))?;
+            self.step(STEP.min(end - self.passed()))?;
             let converged = self.report.converged_after.is_some();
             if converged && !Truth::of(self.world).numbers_match(self.world) {
                 *count(self.report, WRONG_AGAIN) += 1;
@@ -263,7 +302,7 @@ impl Run<'_> {
         let start = self.world.now();
         while !self.report.stopped {
             let left = limit - self.world.now().since(start);
-            if self.world.try_to_converge(STEP.min(left))?.is_some() {
+            if self.step_to_agreement(STEP.min(left))? {
                 return Ok(Some(self.world.now().since(start).as_secs_f64()));
             }
             if left <= STEP {

@@ -164,3 +164,18 @@ fn a_relay_that_has_paused_before_is_bypassed_as_soon_as_any_other() -> Result<(
     }
     Ok(())
 }
+
+/// Such a second can take minutes, and a CI system kills a job soon after its SIGTERM.
+#[test]
+fn a_busy_cluster_stops_within_a_simulated_second() {
+    let cold = "cluster = { nodes = 1000, cold = true }";
+    let joining = "cluster = { nodes = 1000, joined = false }";
+    let working = "cluster = { nodes = 1000, joined = true }
+        work = [{ every = '10ms', event.payload = 100 }]
+        fault = [{ at = '5s', for = '1s', pause.nodes = 7 }]";
+    for keys in [cold, joining, working] {
+        let trial = Trial::parse(&format!("lasts = '1m'\n{keys}")).unwrap();
+        let report = trial.run_watched(1, &mut |_| false);
+        assert!(report.stopped && report.simulated < 1.0, "{report}");
+    }
+}
