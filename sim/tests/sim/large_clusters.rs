@@ -179,3 +179,19 @@ fn a_busy_cluster_stops_within_a_simulated_second() {
         assert!(report.stopped && report.simulated < 1.0, "{report}");
     }
 }
+
+/// It has not probed the member, so it does not time the suspicion.
+#[test]
+fn a_node_with_a_shorter_timeout_waits_for_the_verdict_of_the_probers() {
+    let text = "lasts = '4m'
+        cluster = { nodes = 60, joined = true }
+        config = { profile = 'local', indirect_checks = 0 }
+        expect.audit = true
+        variant = [{ nodes = 2, config.suspicion_mult = 2 }]
+        fault = [{ at = '200s', crash.nodes = 7 }]";
+    let trial = Trial::parse(text).unwrap();
+    for seed in 0..SEEDS {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+    }
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, Node};
+use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, Node, Params};
 
 use super::lone_failure::{LoneFailure, timeout};
 use crate::check::{Check, Observation, Tally, Verdict, What};
@@ -60,7 +60,13 @@ impl Suspicions {
             _ => timeout(params, 1, 0).min(params.refusal_timeout),
         };
         // The last round of pings can begin at the deadline.
-        let longest = timeout(params, size, 0) + 3 * params.probe_timeout;
+        let limit = |params: &Params| timeout(params, size, 0) + 3 * params.probe_timeout;
+        let mut longest = limit(params);
+        if has_batches && is_lone {
+            // The nodes that time the suspicion may have other settings than this one.
+            let limits = world.hosts.iter().map(|it| limit(&it.params));
+            longest = limits.fold(longest, Duration::max);
+        }
         let lasted = host.clock.local(seen.at).since(began);
         self.judged += 1;
         // The node rounds the scale and the timeout down.
