@@ -14,7 +14,7 @@ use tokio::time::Instant;
 pub(crate) const DISTANCE_LIFETIME: Duration = Duration::from_secs(10);
 
 /// Coordinates that are requested from the node at once.
-const LOOKUP_BATCH: usize = 64;
+const LOOKUP_CHUNK: usize = 64;
 
 /// Estimated round-trip times by member name.
 pub(crate) type Distances = BTreeMap<String, Duration>;
@@ -68,9 +68,9 @@ pub(crate) async fn coordinates(
     members: &[String],
 ) -> BTreeMap<String, Coordinate> {
     let mut found = BTreeMap::new();
-    // The node runs on another thread: a batch wakes it once, and is short enough not to delay it.
-    for batch in members.chunks(LOOKUP_BATCH) {
-        let lookups = batch.iter().cloned().map(|member| {
+    // The node runs on another thread: a chunk wakes it once, and is short enough not to delay it.
+    for chunk in members.chunks(LOOKUP_CHUNK) {
+        let lookups = chunk.iter().cloned().map(|member| {
             let handle = handle.clone();
             async move { (handle.coordinate(&member).await, member) }
         });

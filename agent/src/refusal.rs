@@ -37,7 +37,8 @@ mod tests {
     #[test]
     fn known_messages_keep_their_first_line() {
         let refused = |error| of_call(&CallError::Refused(error));
-        let (size, limit) = (600, 512);
+        let size = 600;
+        let limit = 512;
         assert_eq!(
             refused(CommandError::TagsTooLarge { size, limit }),
             "Encoded length of tags exceeds limit of 512 bytes\nit is 600"

@@ -109,7 +109,8 @@ pub(crate) fn examples() -> Vec<Vec<u8>> {
 }
 
 fn example(encrypted: bool) -> [Vec<u8>; 2] {
-    let (addr, now) = (|n| SocketAddr::from(([10, 0, 0, n], 7946)), Instant::ZERO);
+    let addr = |n| SocketAddr::from(([10, 0, 0, n], 7946));
+    let now = Instant::ZERO;
     let node = |n: u8| {
         let name = Name::new(&format!("node-{n}")).expect("a valid name");
         let params = Params::new(Config::lan()).expect("a valid configuration");

@@ -225,14 +225,13 @@ fn times(
             scenarios.push((label, parse(&toml, &[&args.set, *keys, &size].concat())?));
         }
     }
-    let (mut rows, mut findings) = (Vec::new(), Findings::default());
+    let mut rows = Vec::new();
+    let mut findings = Findings::default();
     for (beside, scenario) in scenarios {
         let with = with(beside.as_deref());
         let case = format!("{} nodes{with}", scenario.cluster.nodes);
-        let (seeds, limits) = (
-            args.seeds.unwrap_or(20) as u64,
-            Limits::new(args.jobs, None),
-        );
+        let seeds = args.seeds.unwrap_or(20) as u64;
+        let limits = Limits::new(args.jobs, None);
         let job = |seed| Ok((scenario.clone(), seed));
         let mut reports = Vec::new();
         let all = run_all(seeds, limits, job, |_, _, report| {

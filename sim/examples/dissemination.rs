@@ -115,7 +115,8 @@ fn line(nodes: usize, loss: f64, seeds: u64) -> Result<(), Failure> {
 
 fn measure(nodes: usize, loss: f64, seed: u64) -> Result<Spread, Failure> {
     let mut world = idle(nodes, loss, seed)?;
-    let (start, before) = (world.now(), world.total_usage());
+    let start = world.now();
+    let before = world.total_usage();
     let payload = [b'x'; 100];
     world
         .user_event(nodes / 2, "deploy", &payload)
@@ -135,7 +136,8 @@ fn measure(nodes: usize, loss: f64, seed: u64) -> Result<Spread, Failure> {
             }
         }
     }
-    let (mut datagrams, mut bytes) = (None, None);
+    let mut datagrams = None;
+    let mut bytes = None;
     if loss == 0.0 {
         // Run until all copies are sent and both worlds have run equally long.
         world.run_for(limit.since(world.now()))?;

@@ -30,7 +30,8 @@ fn main() -> Result<(), Failure> {
     let nodes = args.find_map(|arg| arg.parse().ok()).unwrap_or(1_000);
     let mut world = World::builder(1).nodes(nodes).joined().build();
     world.run_for(Duration::from_secs(1))?;
-    let (start, half) = (spent(), nodes / 2);
+    let start = spent();
+    let half = nodes / 2;
     world.cut_for(Cut::between(0..half, half..nodes), CUT);
     println!(
         "{:>6} {:>10} {:>6} {:>9} {:>9} {:>11} {:>10} {:>10} {:>8} {:>8} {:>8}",

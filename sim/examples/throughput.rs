@@ -57,7 +57,8 @@ fn main() -> Result<(), Failure> {
 }
 
 fn measure(nodes: usize, load: Load, join: bool) -> Result<(), Failure> {
-    let (memory, start) = (resident_bytes(), spent());
+    let memory = resident_bytes();
+    let start = spent();
     let mut world = if join {
         joined_one_by_one(nodes, load)?
     } else {
@@ -67,7 +68,9 @@ fn measure(nodes: usize, load: Load, join: bool) -> Result<(), Failure> {
     // Warm up, so that every node has completed a probe.
     world.run_for(Duration::from_secs(5))?;
 
-    let (mut simulated, events, start) = (0, world.occurrences(), spent());
+    let mut simulated = 0;
+    let events = world.occurrences();
+    let start = spent();
     while spent() - start < LONG {
         world.run_for(Duration::from_secs(1))?;
         simulated += nodes;

@@ -13,7 +13,7 @@ use crate::signing::{Kind, Message, Signed};
 pub(crate) struct EventSender(pub(crate) Arc<Agent>);
 
 impl EventSender {
-    /// Sends a batch of (name, payload, coalesce). Returns the outcome of each event, in order.
+    /// Sends events, each as (name, payload, coalesce). Returns the outcome of each event, in order.
     pub(crate) async fn send(&self, events: &[(&str, &[u8], bool)]) -> Vec<Result<(), String>> {
         let mut outcomes = Vec::new();
         let mut admitted = Vec::new();

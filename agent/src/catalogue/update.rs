@@ -27,7 +27,7 @@ use super::snapshot::{Directory, Host, Snapshot, Trust};
 use crate::catch_up::{CatchUp, Phase};
 
 /// The first change is published at once. Then the task rests for a multiple of the time it took, so
-/// that a burst is batched.
+/// that a burst is published together.
 const REST_FACTOR: u32 = 4;
 const MIN_REST: Duration = Duration::from_millis(2);
 const MAX_REST: Duration = Duration::from_secs(1);

@@ -123,7 +123,8 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_foreign_only_if_it_must_have_named_this_node() {
-        let (peer, own) = ("alive: db 10.0.0.2:7946\n", "alive: web 1 10.0.0.1:7946\n");
+        let peer = "alive: db 10.0.0.2:7946\n";
+        let own = "alive: web 1 10.0.0.1:7946\n";
         assert!(is_foreign(peer, false));
         assert!(is_foreign(&format!("{peer}leave\n"), false));
         assert!(!is_foreign(&format!("{peer}leave\n"), true));

@@ -68,7 +68,8 @@ mod tests {
 
     fn report(expected: usize, responses: usize) -> KeyReport {
         let mut report = KeyReport::default();
-        (report.expected, report.responses) = (expected, responses);
+        report.expected = expected;
+        report.responses = responses;
         report
     }
 

@@ -23,7 +23,7 @@ use crate::rpc::stream::Sink;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Bytes of event records that are collected for one write.
-const MAX_BATCH_BYTES: usize = 64 * 1024;
+const MAX_WRITE_BYTES: usize = 64 * 1024;
 
 /// The number of members above which an event's record is encoded off the node's thread.
 const MANY: usize = 100;
@@ -84,19 +84,19 @@ pub(super) async fn stream(
     mut stop: oneshot::Receiver<()>,
 ) -> io::Result<()> {
     let mut events = Feed::new(events, "event");
-    let mut batch = Vec::new();
+    let mut unwritten = Vec::new();
     loop {
         // Records that are ready together share a write.
-        if events.records.is_empty() || batch.len() >= MAX_BATCH_BYTES {
-            output.write(&std::mem::take(&mut batch)).await?;
+        if events.records.is_empty() || unwritten.len() >= MAX_WRITE_BYTES {
+            output.write(&std::mem::take(&mut unwritten)).await?;
         }
         let Some(event) = events.next(&mut stop).await else {
-            return output.write(&batch).await;
+            return output.write(&unwritten).await;
         };
         if let count @ 1.. = std::mem::take(&mut events.skipped)
             && filters.contains(&EventFilter::Loss)
         {
-            batch.extend(loss_record(seq, &Loss::Lagged(count)));
+            unwritten.extend(loss_record(seq, &Loss::Lagged(count)));
         }
         if !filters.iter().any(|filter| filter.passes(&event)) {
             continue;
@@ -117,9 +117,9 @@ pub(super) async fn stream(
                     true => spawn_blocking(write).await.map_err(io::Error::other)?,
                     false => write(),
                 };
-                batch.extend(record);
+                unwritten.extend(record);
             }
-            AgentEvent::Loss(loss) => batch.extend(loss_record(seq, loss)),
+            AgentEvent::Loss(loss) => unwritten.extend(loss_record(seq, loss)),
             AgentEvent::Query(query, _) => {
                 let record = QueryEventRecord {
                     event: event.kind().to_owned(),
@@ -128,7 +128,7 @@ pub(super) async fn stream(
                     name: query.name.to_string(),
                     payload: carried(&query.payload),
                 };
-                batch.extend(response(seq, "", Some(&record)));
+                unwritten.extend(response(seq, "", Some(&record)));
             }
             AgentEvent::User(user, _) => {
                 let record = UserEventRecord {
@@ -138,7 +138,7 @@ pub(super) async fn stream(
                     payload: carried(&user.payload),
                     coalesce: user.coalesce,
                 };
-                batch.extend(response(seq, "", Some(&record)));
+                unwritten.extend(response(seq, "", Some(&record)));
             }
         }
     }

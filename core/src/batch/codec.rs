@@ -94,7 +94,8 @@ pub(crate) fn decode<'a>(bytes: &mut &'a [u8], name: &mut Vec<u8>) -> Option<Upd
     let (header, input) = postcard::take_from_bytes::<usize>(bytes).ok()?;
     let (rest, input) = input.split_at_checked(header % (1 << LENGTH_BITS))?;
     let shared = (name.len() ^ header >> LENGTH_BITS).checked_sub(rest.len())?;
-    let (shared, rest) = (u8::try_from(shared).ok()?, RawName::new(rest));
+    let shared = u8::try_from(shared).ok()?;
+    let rest = RawName::new(rest);
     let (update, input) = postcard::take_from_bytes(input).ok()?;
     *bytes = input;
     Suffix { shared, rest }.apply_to(name);
@@ -127,7 +128,8 @@ mod tests {
             for (name, incarnation) in &list {
                 encoder.push(name.as_bytes(), Update::Left(*incarnation));
             }
-            let (mut bytes, mut read) = (&encoder.bytes[..], Vec::new());
+            let mut bytes = &encoder.bytes[..];
+            let mut read = Vec::new();
             for (name, incarnation) in &list {
                 prop_assert_eq!(decode(&mut bytes, &mut read), Some(Update::Left(*incarnation)));
                 prop_assert_eq!(&read, name.as_bytes());

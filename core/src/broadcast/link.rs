@@ -1,4 +1,4 @@
-//! Acknowledged delivery to one peer: batching, retransmission and congestion control.
+//! Acknowledged delivery to one peer: filling packets, retransmission and congestion control.
 //!
 //! A link neither orders nor deduplicates, and it gives up after a bounded time. Each kind of
 //! payload carries its own version, and repair recovers whatever a link drops.
@@ -46,7 +46,7 @@ const FEW_MEMBERS: u32 = 64;
 pub(super) const LIFETIME_PROBES: u32 = 5;
 
 /// How long a partial packet waits for an outstanding ack on a fast link.
-const BATCH_DELAY: Duration = Duration::from_millis(2);
+const FILL_DELAY: Duration = Duration::from_millis(2);
 
 /// How long an item waits before it goes to a legacy peer. The peer gossips it on, and that copy
 /// should not overtake the tree.
@@ -192,7 +192,7 @@ impl Link {
         }
         // Spread partial packets over the round trip, so that they never fill the window.
         let spacing = self.round_trip.measured() * 2 / window as u32;
-        Some(self.last_sent + spacing.max(BATCH_DELAY))
+        Some(self.last_sent + spacing.max(FILL_DELAY))
     }
 
     /// Moves up to `room` bytes, but at least one item, from the queue into a packet.

@@ -217,7 +217,7 @@ impl Links {
 }
 
 /// Arranges the link's next transmission and timeout. The packet is assembled only when the node is
-/// polled, so everything that one batch of inputs queues shares it.
+/// polled, so everything that the inputs of one wake-up queue shares it.
 fn schedule(link: &mut Link, cx: &mut Cx) {
     if link.scheduled {
         return;

@@ -5,7 +5,7 @@
 //! part in turn. If a child does not acknowledge, its parent covers that part itself.
 //!
 //! - `tree`: the choice of children
-//! - `links`, `link`, `congestion`: batching, retransmission and flow control per peer
+//! - `links`, `link`, `congestion`: filling packets, retransmission and flow control per peer
 //! - `fragments`: payloads that are larger than a packet
 
 mod congestion;

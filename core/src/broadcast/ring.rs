@@ -163,7 +163,8 @@ mod tests {
         let meta = tags::announce(&Tags::new(), Versions::CURRENT, Wires::Auto).unwrap();
         for seed in 0..100 {
             let mut rng = Rng::new([seed; 32], Purpose::Setup);
-            let (count, subnets) = (20 + rng.below(200) as u8, 1 + rng.below(20) as u8);
+            let count = 20 + rng.below(200) as u8;
+            let subnets = 1 + rng.below(20) as u8;
             let mut table = Table::new(0);
             for n in 0..count {
                 let v4 = IpAddr::from([10, n % subnets, 0, n]);

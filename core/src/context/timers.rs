@@ -205,7 +205,8 @@ mod tests {
             let mut timers = Timers::new();
             let mut now = Instant::ZERO;
             for (timer, step, time) in steps {
-                let (timer, at) = (ALL[timer], now + core::time::Duration::from_nanos(time));
+                let timer = ALL[timer];
+                let at = now + core::time::Duration::from_nanos(time);
                 match step {
                     0 => timers.set(timer, at),
                     1 => timers.set_earlier(timer, at),
@@ -217,7 +218,8 @@ mod tests {
                             late.collect::<Vec<_>>()
                         };
                         let expected = late(&timers);
-                        let (mut fired, mut from) = (Vec::new(), 0);
+                        let mut fired = Vec::new();
+                        let mut from = 0;
                         while let Some((timer, next)) = timers.take_due(from, now) {
                             fired.push(timer);
                             from = next;

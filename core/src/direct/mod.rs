@@ -120,7 +120,8 @@ impl Direct {
             return Err(CommandError::NoMessages { name });
         }
         let frame = cx.params.max_stream_message.saturating_sub(FRAME_OVERHEAD);
-        let (size, limit) = (payload.len(), frame.min(MAX_MESSAGE));
+        let size = payload.len();
+        let limit = frame.min(MAX_MESSAGE);
         if size > limit {
             return Err(CommandError::TooLarge(SizeError::Message { size, limit }));
         }

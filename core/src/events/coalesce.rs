@@ -406,7 +406,8 @@ mod tests {
         });
         let handed_out = [2, 1, 3].map(|time| {
             let mut event = UserEvent::new("deploy", b"");
-            (event.ltime, event.coalesce) = (LamportTime::new(time), true);
+            event.ltime = LamportTime::new(time);
+            event.coalesce = true;
             assert_eq!(coalescer.push(event, Instant::ZERO), None);
             coalescer.drain().len()
         });
@@ -440,11 +441,13 @@ mod tests {
                     all.reverse();
                 }
                 let mut coalescer = UserCoalescer::new(PERIODS);
-                let (mut ran, mut dated_later) = (Vec::new(), Vec::new());
+                let mut ran = Vec::new();
+                let mut dated_later = Vec::new();
                 for (nth, &(ltime, sent, is_late, flushes)) in all {
                     let mut event = user_event("deploy", ltime, &nth.to_string());
                     if sent > 1 {
-                        (event.sent_micros, event.from) = (Some(sent), Name::new("a").ok());
+                        event.sent_micros = Some(sent);
+                        event.from = Name::new("a").ok();
                     }
                     if sent > 1 && is_late == 1 && reverse {
                         dated_later.push(event.clone());
@@ -545,11 +548,9 @@ mod tests {
     fn only_the_latest_user_events_of_a_name_are_kept() {
         let mut coalescer = UserCoalescer::new(PERIODS);
         let b = user_event("b", 1, "1");
-        let (early, late, same) = (
-            user_event("a", 4, "1"),
-            user_event("a", 5, "2"),
-            user_event("a", 5, "3"),
-        );
+        let early = user_event("a", 4, "1");
+        let late = user_event("a", 5, "2");
+        let same = user_event("a", 5, "3");
         for event in [&b, &late, &early, &same] {
             assert_eq!(coalescer.push(event.clone(), at(0)), None);
         }

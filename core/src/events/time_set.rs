@@ -92,7 +92,8 @@ mod tests {
 
     #[test]
     fn a_full_set_forgets_its_earliest_range() {
-        let (mut set, end) = (TimeSet::default(), 2 * MAX_RANGES as u64 + 1);
+        let mut set = TimeSet::default();
+        let end = 2 * MAX_RANGES as u64 + 1;
         set.insert(times(0..end));
         for odd in (1..end).step_by(2) {
             set.remove(times(odd..odd + 1));

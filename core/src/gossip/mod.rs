@@ -121,7 +121,8 @@ impl Gossip {
             self.queues.shrink_if_idle();
             return false;
         }
-        let (now, dead_time) = (cx.now, cx.params.gossip_to_dead);
+        let now = cx.now;
+        let dead_time = cx.params.gossip_to_dead;
         let mut wanted = cx.params.gossip_nodes;
         let alone = members.table().count(State::Alive) <= 1;
         for slot in Order::new(self.rng.next_u64(), members.table().slots()) {

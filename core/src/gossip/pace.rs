@@ -109,7 +109,8 @@ mod tests {
                 ..Config::lan()
             });
             let mut pace = Pace::new(cx.now);
-            let (mut next, mut rounds) = (pace.free_round(&cx), 0);
+            let mut next = pace.free_round(&cx);
+            let mut rounds = 0;
             for _ in 0..10_000 {
                 cx.now = cx.now + Duration::from_millis(1);
                 if pace.try_immediate(&cx) {

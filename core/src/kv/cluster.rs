@@ -79,11 +79,13 @@ impl ClusterKeys {
         let sizes = changes
             .iter()
             .map(|it| data::size(it.key, it.value.unzip().1));
-        let (size, limit) = (sizes.sum(), state_limit(cx));
+        let size = sizes.sum();
+        let limit = state_limit(cx);
         if size > limit {
             return Err(CommandError::WriteTooLarge { size, limit });
         }
-        let (size, limit) = (self.size_with(changes), ClusterState::SIZE_LIMIT);
+        let size = self.size_with(changes);
+        let limit = ClusterState::SIZE_LIMIT;
         if size > limit.max(self.state.size()) {
             return Err(CommandError::ClusterStateTooLarge { size, limit });
         }

@@ -39,7 +39,7 @@ impl Members {
     }
 
     /// Returns the members to evict before an insertion: none if there is capacity, and `None` if
-    /// all are live. The search sorts them all, so a batch is evicted to amortise it.
+    /// all are live. The search sorts them all, so several are evicted to amortise it.
     pub(crate) fn room(&self, cx: &Cx) -> Option<Vec<Slot>> {
         let most = cx.params.max_members as usize;
         if self.table.len() < most {
@@ -66,7 +66,8 @@ impl Members {
         }
         let forgotten: BTreeSet<Slot> = slots.iter().copied().collect();
         self.rounds.drop_if(|slot| forgotten.contains(&slot));
-        let (table, unknown_names) = (&self.table, &mut self.unknown_names);
+        let table = &self.table;
+        let unknown_names = &mut self.unknown_names;
         let mut rename = |accuser: &mut Accuser| {
             let slot = accuser.slot().filter(|slot| forgotten.contains(slot));
             if let Some(record) = slot.and_then(|slot| table.get(slot)) {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::{Alive, Direct, DirectKind, Query, QueryResponse, RawName, StateDelta, UserEvent};
 use crate::clock::LamportTime;
 
-/// A batch of payloads for one peer, which acknowledges it with a [`HopAck`].
+/// Payloads for one peer, which acknowledges them with a [`HopAck`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Hop<'a> {

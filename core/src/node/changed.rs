@@ -94,7 +94,8 @@ impl Node {
         let Some(record) = self.members.get(slot) else {
             return;
         };
-        let (after, state) = (record.status(), record.state());
+        let after = record.status();
+        let state = record.state();
         if before == after {
             return;
         }
@@ -134,7 +135,8 @@ impl Node {
             self.cx.outbox.members = self.members.table().len();
             self.cx.member_event(record, kind, cause);
             if !matches!(kind, MemberEventKind::Join | MemberEventKind::Update) {
-                let (peer, why) = (Some(&record.profile.name), StreamFailure::MemberGone);
+                let peer = Some(&record.profile.name);
+                let why = StreamFailure::MemberGone;
                 self.direct.fail_if(peer, |_| true, why, &mut self.cx);
             }
         }

@@ -8,7 +8,9 @@ use crate::snapshot::State as Snapshot;
 
 impl Node {
     pub(super) fn clock_times(&self) -> Clocks {
-        let (member, event, query) = (&self.member_clock, &self.events.clock, &self.queries.clock);
+        let member = &self.member_clock;
+        let event = &self.events.clock;
+        let query = &self.queries.clock;
         Clocks {
             member: member.time(),
             event: event.time(),
@@ -22,11 +24,9 @@ impl Node {
         if arrival.enters {
             self.queries.buffer.raise_minimum(peer.query);
         }
-        let (member, event, query) = (
-            &mut self.member_clock,
-            &mut self.events.clock,
-            &mut self.queries.clock,
-        );
+        let member = &mut self.member_clock;
+        let event = &mut self.events.clock;
+        let query = &mut self.queries.clock;
         for (own, peer) in [(member, peer.member), (query, peer.query)] {
             if !own.follow(peer, arrival.newcomer) {
                 self.cx.counters.dropped_implausible += 1;

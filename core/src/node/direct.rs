@@ -66,7 +66,8 @@ impl Node {
         payload: Option<&[u8]>,
         now: Instant,
     ) -> Result<CommandId, CommandError> {
-        let (request, handled) = (to.id, payload.is_some());
+        let request = to.id;
+        let handled = payload.is_some();
         let kind = DirectKind::Reply { request, handled };
         self.send_direct((to.from.as_str(), payload.unwrap_or_default(), kind), now)
     }
@@ -92,7 +93,8 @@ impl Node {
     /// already have been delivered. Does nothing if it has ended.
     pub fn cancel_send(&mut self, command: CommandId, now: Instant) {
         self.begin_input(now, || Input::CancelSend(command));
-        let (why, cx) = (StreamFailure::Cancelled, &mut self.cx);
+        let why = StreamFailure::Cancelled;
+        let cx = &mut self.cx;
 
         self.direct
             .fail_if(None, |it| it.command == command, why, cx);
@@ -113,10 +115,8 @@ impl Node {
         if self.direct.receive(message, kind, members, cx).is_ok()
             && let Some(sender) = members.named(message.from).filter(|it| it.profile.tree)
         {
-            let (peer, receipt) = (
-                Peer::member(&sender.profile, cx),
-                Payload::Receipt(message.id),
-            );
+            let peer = Peer::member(&sender.profile, cx);
+            let receipt = Payload::Receipt(message.id);
             self.broadcast.send(&peer, &receipt, cx);
         }
     }

@@ -14,7 +14,8 @@ impl Node {
     #[doc(hidden)]
     #[must_use]
     pub fn violated_invariant(&self) -> Option<&'static str> {
-        let (it, table) = (self.counters(), self.members.table());
+        let it = self.counters();
+        let table = self.members.table();
         let native = self.params().wires.include(Wire::Native);
         let foreign = it.dropped_other_cluster + it.dropped_undecryptable + it.dropped_foreign;
         let unread = foreign + it.dropped_corrupt + it.dropped_empty;

@@ -86,7 +86,8 @@ impl Node {
             false => Input::Join { seeds, replay },
         });
         let id = self.take_join_id(addrs.len())?;
-        let (purpose, wire) = (Purpose::Join(id), self.cx.unknown_peer_wire());
+        let purpose = Purpose::Join(id);
+        let wire = self.cx.unknown_peer_wire();
         let role = Role::Sync { purpose, wire };
         let seeds = addrs.iter().map(|addr| (*addr, role.clone())).collect();
         self.begin_join(id, replay, any, seeds);
@@ -185,7 +186,8 @@ impl Node {
     }
 
     pub(super) fn advance_joins(&mut self, on_timer: bool) {
-        let (members, streams) = (&self.members, &mut self.transport.streams);
+        let members = &self.members;
+        let streams = &mut self.transport.streams;
         for join in self
             .push_pull
             .joins

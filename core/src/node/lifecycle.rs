@@ -174,7 +174,8 @@ impl Node {
             self.cx.done(join.id, join.outcome());
         }
         while let Some(sent) = self.gossip.next_given_up(&mut self.cx) {
-            let (complete, packets) = (false, sent.packets);
+            let complete = false;
+            let packets = sent.packets;
             self.cx.done(sent.id, Outcome::Spread { complete, packets });
         }
         self.broadcast

@@ -174,7 +174,8 @@ impl Node {
         let mut has_returned = false;
         // New members are rebroadcast: when many join at once, most nodes learn of them this way.
         let mut near = 0;
-        let (mut has_incompatible, mut has_compatible) = (false, false);
+        let mut has_incompatible = false;
+        let mut has_compatible = false;
         loop {
             while near != self.cx.me
                 && let Some(record) = self.members.table().get(near)
@@ -197,7 +198,8 @@ impl Node {
             let alive = entry.alive;
             let known = self.members.table().find_near(near, alive.name);
             let record = known.and_then(|slot| self.members.table().get(slot));
-            let (state, incarnation) = (record.map(Record::state), record.map(|it| it.incarnation));
+            let state = record.map(Record::state);
+            let incarnation = record.map(|it| it.incarnation);
             match known.is_some() || self.members.understands(&alive, &self.cx) {
                 true => has_compatible = true,
                 false => has_incompatible = true,
@@ -295,7 +297,8 @@ impl Node {
     /// rebroadcast, because other nodes recover them the same way. The exception is a large event
     /// from a peer that cannot spread it.
     fn merge_state(&mut self, sync: &Sync<'_>, wire: Wire, arrival: Arrival, tree_peer: bool) {
-        let (join, state) = (sync.join, sync.user_state);
+        let join = sync.join;
+        let state = sync.user_state;
         match wire {
             Wire::Native => {
                 let entries = native::StateEntries::new(state);

@@ -30,7 +30,7 @@ impl Node {
     /// Returns the next action, and appends its data to `buf`. The buffer is never cleared, so it
     /// can collect several datagrams.
     ///
-    /// After each input or batch of inputs, call this until it returns [`Action::Wait`].
+    /// After each input, or after several, call this until it returns [`Action::Wait`].
     ///
     /// # Examples
     ///
@@ -123,7 +123,8 @@ impl Node {
     /// Returns `None` if there is nothing to send.
     fn render(&mut self, output: Output, buf: &mut Vec<u8>) -> Option<Action> {
         let name = self.cx.name.clone();
-        let (source, source_name) = (self.cx.addr, RawName::from(&name));
+        let source = self.cx.addr;
+        let source_name = RawName::from(&name);
         match output {
             Output::IndirectPing {
                 seq,
@@ -302,7 +303,9 @@ impl Node {
 
     /// Writes one direction of a push/pull.
     fn write_full_state(&mut self, to: StreamWrite, join: bool, buf: &mut Vec<u8>) -> Action {
-        let (start, clocks, checksums) = (buf.len(), self.clock_times(), self.checksums());
+        let start = buf.len();
+        let clocks = self.clock_times();
+        let checksums = self.checksums();
         let Self {
             cx,
             members,

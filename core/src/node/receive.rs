@@ -54,7 +54,8 @@ impl Node {
         }
         self.receive(from, bytes);
         // These apply only to later messages of the same packet.
-        (self.repair.received, self.legacy.digest) = (None, None);
+        self.repair.received = None;
+        self.legacy.digest = None;
     }
 
     /// Removes the envelope of a datagram and dispatches its messages.
@@ -179,7 +180,8 @@ impl Node {
                     .direct
                     .receive(message, DirectKind::Message, members, cx);
                 if let (Ok(()), Some(sender)) = (result, members.named(message.from)) {
-                    let (to, id) = (Dest::unknown(sender.profile.addr, Wire::Native), message.id);
+                    let to = Dest::unknown(sender.profile.addr, Wire::Native);
+                    let id = message.id;
                     cx.push(Output::DirectAck { to, id });
                 }
             }
@@ -254,7 +256,8 @@ impl Node {
         if ping.source_name == self.cx.name && !same_endpoint(to, self.cx.addr) {
             self.on_claimed(self.cx.me, to);
         }
-        let (checksums, digest) = (self.repair.received.take(), self.legacy.digest.take());
+        let checksums = self.repair.received.take();
+        let digest = self.legacy.digest.take();
         // Matching checksums save the lookup of the sender.
         let mut may_be_unknown = checksums.is_none() || !self.events.buffer.has_joined();
         if let Some(theirs) = checksums {
@@ -264,7 +267,9 @@ impl Node {
                     .filter(|it| it.profile.addr == to)
             });
             may_be_unknown |= differ;
-            let (name, members, cx) = (ping.source_name, &self.members, &self.cx);
+            let name = ping.source_name;
+            let members = &self.members;
+            let cx = &self.cx;
             if self
                 .push_pull
                 .should_dial_namesake(name, to, differ, members, cx)
@@ -317,7 +322,8 @@ impl Node {
         let checksums = self.repair.received.take();
         match self.detector.on_ack(ack.seq, &mut self.cx) {
             Acked::Direct { slot, sent } => {
-                let (coordinates, cx) = (&mut self.coordinates, &mut self.cx);
+                let coordinates = &mut self.coordinates;
+                let cx = &mut self.cx;
                 let is_idle = coordinates.on_ack(slot, sent, wire, ack.payload, cx);
                 if let Some(record) = self.members.get(slot) {
                     let envelope = &self.transport.envelope;
@@ -344,7 +350,8 @@ impl Node {
             Acked::Unknown if self.members.on_verification_ack(ack.seq, &mut self.cx) => return,
             Acked::Unknown => {
                 // A legacy peer acknowledges a link's packet by answering the ping in it.
-                let (seq, partial) = (ack.seq, false);
+                let seq = ack.seq;
+                let partial = false;
                 let hop = HopAck { seq, partial };
                 let is_expected = self.broadcast.on_ack(hop, &self.members, &mut self.cx)
                     || self.queries.take_claimant_ack(seq);
@@ -415,13 +422,15 @@ impl Node {
     /// `exposed` is true if the message arrived in plaintext although this node has keys.
     fn on_stream_message(&mut self, id: StreamId, bytes: &[u8], exposed: bool) -> Option<Closed> {
         let stream = self.transport.streams.get(id)?;
-        let (role, peer) = (stream.role.clone(), stream.peer);
+        let role = stream.role.clone();
+        let peer = stream.peer;
         let mut unpacker = Unpacker::new();
         let (wire, message) = exchange::decode(bytes, peer, &mut unpacker, &mut self.cx);
         if exposed && !matches!(message, Ok(StreamMessage::Refusal(_))) {
             // HashiCorp Serf reports the cause itself if it cannot decrypt the reply.
             let sealed = wire == Wire::Memberlist;
-            let (fault, cx) = (StreamFailure::Undecryptable, &mut self.cx);
+            let fault = StreamFailure::Undecryptable;
+            let cx = &mut self.cx;
             return self.transport.refuse_stream(id, fault, sealed, cx);
         }
         let to = StreamWrite {
@@ -456,7 +465,8 @@ impl Node {
                 if ping.seq != IDENTIFY_SEQ {
                     self.on_probed(&ping, peer, wire);
                 }
-                let (members, cx) = (&self.members, &mut self.cx);
+                let members = &self.members;
+                let cx = &mut self.cx;
                 let references = identify::references(&ping, members, &mut self.push_pull.rng, cx);
                 reply(StreamContent::Ack(ping.seq, references), cx);
                 Ok(())

@@ -149,7 +149,8 @@ impl Node {
 
     /// Repairs, in both directions, what still differs after a push/pull that this node started.
     pub(super) fn repair_after_sync(&mut self, theirs: &SyncExtension<'_>) {
-        let (own, mut checksums) = (self.checksums(), theirs.checksums);
+        let own = self.checksums();
+        let mut checksums = theirs.checksums;
         checksums.topics[Topic::Members as usize] = 0;
         for topic in self.repair.compare(own, checksums, &self.cx) {
             if let Some(peer) = self.repair_peer(self.members.named(theirs.from)) {
@@ -161,7 +162,8 @@ impl Node {
 
     /// Asks a random peer for the gaps that retransmission has not closed, and gives up old ones.
     pub(super) fn repair_gaps(&mut self) {
-        let (age, now) = (gap_delay(&self.cx), self.cx.now);
+        let age = gap_delay(&self.cx);
+        let now = self.cx.now;
         let timeout = self.cx.params.probe_interval * GAP_TIMEOUT_PROBES;
         self.events.log.expire(timeout, now);
         self.deliver_events();

@@ -65,7 +65,8 @@ impl Node {
             Timer::HelperProbe => self.detector.expire_helping(cx),
             Timer::Stream => self.expire_streams(),
             Timer::Batch => {
-                let (broadcast, gossip) = (&mut self.broadcast, &mut self.gossip);
+                let broadcast = &mut self.broadcast;
+                let gossip = &mut self.gossip;
                 self.batcher.on_timer(members, broadcast, gossip, cx);
             }
             Timer::PushPull => self.push_pull(),

@@ -82,7 +82,8 @@ impl Detector {
         {
             self.nacks.pop_front();
             if let Some(helper) = self.helping.get(&seq) {
-                let (seq, to) = (helper.seq, helper.requester);
+                let seq = helper.seq;
+                let to = helper.requester;
                 cx.push(Output::Nack { seq, to });
             }
         }
@@ -124,7 +125,8 @@ impl Detector {
 /// Returns how long a helper waits before it nacks. The nack must arrive before the requester's
 /// probe ends, or the requester would lower its own health for every crashed member.
 fn nack_after(cx: &Cx) -> Duration {
-    let (interval, timeout) = (cx.params.probe_interval, cx.params.probe_timeout);
+    let interval = cx.params.probe_interval;
+    let timeout = cx.params.probe_timeout;
     interval.saturating_sub(timeout).min(timeout) * 4 / 5
 }
 

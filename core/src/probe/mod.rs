@@ -141,7 +141,8 @@ impl Detector {
         let Some((slot, record)) = next else {
             return;
         };
-        let (target, to) = (record.profile.name.clone(), cx.dest(&record.profile));
+        let target = record.profile.name.clone();
+        let to = cx.dest(&record.profile);
         let buddy = cx.params.lifeguard.buddy && record.state() == State::Suspect;
         let suspected = buddy.then_some(record.incarnation);
 
@@ -218,7 +219,8 @@ impl Detector {
         cx.timers.set(Timer::ProbeEnd, probe.end);
         cx.timers.set(Timer::Probe, probe.end);
 
-        let (seq, slot) = (probe.seq, probe.slot);
+        let seq = probe.seq;
+        let slot = probe.slot;
         let profile = Arc::clone(&members.get(slot)?.profile);
         for helper in helpers(self.rng.next_u64(), slot, members, cx, |_| true) {
             let understands_nack = helper.versions.protocol_max >= NACK_SINCE;

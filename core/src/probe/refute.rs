@@ -52,7 +52,8 @@ impl Detector {
 impl Replies {
     fn admit(&mut self, to: SocketAddr, cx: &Cx) -> bool {
         if cx.now.since(self.interval_start) >= cx.params.gossip_interval {
-            (self.interval_start, self.sent) = (cx.now, 0);
+            self.interval_start = cx.now;
+            self.sent = 0;
         }
         let limit = cx
             .params

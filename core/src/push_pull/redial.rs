@@ -170,8 +170,8 @@ impl Redial {
             }
         }
         let skipped = self.turn as u64 * MAX_SEED_DIALS as u64 % lost.len().max(1) as u64;
-        let batch = lost.iter().cycle().skip(skipped as usize);
-        for &addr in batch.take(lost.len().min(MAX_SEED_DIALS)) {
+        let in_turn = lost.iter().cycle().skip(skipped as usize);
+        for &addr in in_turn.take(lost.len().min(MAX_SEED_DIALS)) {
             let backoff = self.fruitless.get(&addr).map_or(1, |it| it.0);
             if self.turn.is_multiple_of(backoff) {
                 streams.redial(self.seed_role(addr, cx), addr, cx);

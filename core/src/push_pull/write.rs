@@ -65,7 +65,8 @@ pub(crate) fn write_state(
         let mut recent = Request::everything(Vec::new());
         recent.since = history.buffer.floor().get();
         let budget = STATE_BUDGET.min(cx.params.max_stream_message / 16);
-        let (mut events, mut gossiped) = (Delta::new(budget), Delta::new(budget));
+        let mut events = Delta::new(budget);
+        let mut gossiped = Delta::new(budget);
         history
             .log
             .delta(&recent, Duration::ZERO, cx.now, &mut events);

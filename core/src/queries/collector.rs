@@ -325,7 +325,8 @@ mod tests {
 
     #[test]
     fn responders_are_bounded_per_query() {
-        let (flooded, other) = (key(5, 1), key(6, 2));
+        let flooded = key(5, 1);
+        let other = key(6, 2);
         let mut collectors = open(flooded);
         collectors
             .open(other, at(100), true, BOUNDS)

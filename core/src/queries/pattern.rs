@@ -112,7 +112,8 @@ fn rewrite_class<'p>(class: &'p str, out: &mut String) -> &'p str {
         out.push_str(r"\]");
     }
     // Whether a following hyphen would start a range, and whether one has.
-    let (mut may_range, mut ranges) = (start.ends_with(']'), false);
+    let mut may_range = start.ends_with(']');
+    let mut ranges = false;
     while let Some(c) = rest.chars().next() {
         if c == '-' && may_range && !rest[1..].starts_with(']') {
             out.push('-');

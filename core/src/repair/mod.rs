@@ -112,11 +112,14 @@ impl Repair {
             }
             let schedule = &mut self.topics[topic as usize];
             let difference = [own, theirs, members];
-            if core::mem::replace(&mut schedule.difference, difference) != difference {
+            if schedule.difference != difference {
+                schedule.difference = difference;
                 schedule.fruitless = 0;
                 schedule.stuck_until = Instant::ZERO;
             }
-            schedule.streak *= u8::from(own != theirs);
+            if own == theirs {
+                schedule.streak = 0;
+            }
             (own != theirs && schedule.stuck_until <= cx.now).then_some(topic)
         });
         differs.into_iter().flatten()
@@ -229,7 +232,8 @@ mod tests {
 
     #[test]
     fn the_backoff_grows_with_each_fruitless_repair_until_progress_or_agreement() {
-        let (mut repair, cx) = (Repair::default(), Cx::alone(crate::Config::lan()));
+        let mut repair = Repair::default();
+        let cx = Cx::alone(crate::Config::lan());
         let backoffs = [(); 6].map(|()| backoff(&mut repair, &cx));
         assert_eq!(backoffs, [1, 2, 3, 4, 5, 5]);
 

@@ -138,7 +138,8 @@ mod tests {
 
     #[test]
     fn without_a_label_nothing_is_added() {
-        let (label, mut packet) = (Label::none(), Vec::new());
+        let label = Label::none();
+        let mut packet = Vec::new();
         label.append_header(&mut packet);
         assert!(packet.is_empty());
         assert_eq!(label.check(b"\x07"), Ok(0));

@@ -51,11 +51,9 @@ impl Plot<'_> {
             self.title
         );
         for nth in 0..self.panels.len() {
-            let (x, y, panel) = (
-                nth % 2 * 440,
-                nth / 2 * ROW_HEIGHT,
-                self.panel(nth, &series),
-            );
+            let x = nth % 2 * 440;
+            let y = nth / 2 * ROW_HEIGHT;
+            let panel = self.panel(nth, &series);
             out += &format!("<g transform='translate({x} {y})'>\n{panel}</g>\n");
         }
         for (nth, (name, colour)) in series.iter().zip(COLOURS.iter().cycle()).enumerate() {
@@ -106,10 +104,8 @@ impl Plot<'_> {
             let line = own
                 .clone()
                 .map(|it| format!("{:.1},{:.1} ", x(it.0.x), y(it.1)));
-            let (line, stroke) = (
-                String::from_iter(line),
-                format!("stroke='{colour}' stroke-width='2'"),
-            );
+            let line = String::from_iter(line);
+            let stroke = format!("stroke='{colour}' stroke-width='2'");
             out += &format!("<polyline points='{line}' fill='none' {stroke}/>\n");
             let halo = "stroke='#fff' stroke-width='3' paint-order='stroke'";
             for &(point, value) in own {
@@ -120,8 +116,11 @@ impl Plot<'_> {
                 } else {
                     -10.0
                 };
-                let (x, y, label) = (x(point.x), y(value), label(value, units));
-                let (fill, name) = (if point.hollow { "#fff" } else { colour }, escaped(name));
+                let x = x(point.x);
+                let y = y(value);
+                let label = label(value, units);
+                let fill = if point.hollow { "#fff" } else { colour };
+                let name = escaped(name);
                 out += &format!(
                     "<circle cx='{x:.1}' cy='{y:.1}' r='3.5' fill='{fill}' {stroke}>\
                      <title>{name}: {label}</title></circle>\n"

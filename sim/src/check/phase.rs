@@ -30,8 +30,10 @@ type Replica = (usize, Rc<[usize]>);
 /// is longer. Returns `None` if reconnects or push/pull are disabled.
 #[must_use]
 pub fn settling_time(params: &Params, nodes: usize) -> Option<Duration> {
-    let (sync, reconnect) = (push_pull_period(params, nodes)?, params.reconnect_interval);
-    let (exchanges, mut detection) = (2 * (sync + reconnect), 30 * params.probe_interval);
+    let sync = push_pull_period(params, nodes)?;
+    let reconnect = params.reconnect_interval;
+    let exchanges = 2 * (sync + reconnect);
+    let mut detection = 30 * params.probe_interval;
     if params.tombstone_timeout.min(params.reconnect_timeout) < exchanges + detection {
         detection = detection.max(super::liveness::lone_failure::timeout(params, nodes, 0));
     }

@@ -66,7 +66,8 @@ mod tests {
 
     #[test]
     fn one_wake_up_moves_with_the_deadline_and_goes_when_there_is_none() {
-        let (mut alarm, mut queue) = (Alarm::default(), Queue::default());
+        let mut alarm = Alarm::default();
+        let mut queue = Queue::default();
         for deadline in [at(100), at(200), at(50), at(50)] {
             alarm.set(deadline, &mut queue, 0);
             assert_eq!(queue.len(), 1);

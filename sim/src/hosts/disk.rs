@@ -147,7 +147,7 @@ impl Disk {
         self.cluster_state = node.cluster_state();
     }
 
-    /// Restores a node from all files. Returns its own keys as a batch, for the checks.
+    /// Restores a node from all files. Returns its own keys as writes, for the checks.
     pub(crate) fn restore(
         &self,
         node: &mut Node,
@@ -169,8 +169,8 @@ impl Disk {
         Some(
             node.own_state()?
                 .iter()
-                .fold(StateWrites::new(), |batch, (key, it)| {
-                    batch.set(key, it.text())
+                .fold(StateWrites::new(), |writes, (key, it)| {
+                    writes.set(key, it.text())
                 }),
         )
     }

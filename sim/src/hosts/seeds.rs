@@ -39,7 +39,8 @@ impl Hosts {
 
     /// Answers a node's request to resolve its seed names.
     pub(crate) fn resolve_seeds(&mut self, node: usize, now: Instant) {
-        let (addrs, now) = (self.seed_addresses(node), self[node].clock.local(now));
+        let addrs = self.seed_addresses(node);
+        let now = self[node].clock.local(now);
         if let Some(node) = self[node].node.as_mut().filter(|_| !addrs.is_empty()) {
             node.dial_seeds(&addrs, now);
         }

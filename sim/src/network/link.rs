@@ -388,7 +388,8 @@ mod tests {
             ..Link::lan()
         };
         let mut draws = draws();
-        let (mut lost, mut doubled) = (0, 0);
+        let mut lost = 0;
+        let mut doubled = 0;
         for _ in 0..100_000 {
             match link.datagram(100, &mut draws, &mut FaultCounts::default()) {
                 [None, _] => lost += 1,
@@ -430,7 +431,8 @@ mod tests {
             flip: Ratio::ALWAYS,
             ..Link::lan()
         };
-        let (mut faults, mut payload) = (FaultCounts::default(), vec![0; 100]);
+        let mut faults = FaultCounts::default();
+        let mut payload = vec![0; 100];
         link.damage(&mut payload, &mut draws(), &mut faults);
         let ones: u32 = payload.iter().map(|byte| byte.count_ones()).sum();
         assert!((1..=8).contains(&ones), "{ones} bits");

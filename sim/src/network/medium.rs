@@ -287,7 +287,8 @@ mod tests {
             lasts: Duration::from_secs(1),
             loss: Ratio::ALWAYS,
         };
-        let (mut bursts, mut draws) = (Bursts::default(), Draws::new(1, 2, 3, 4, 5));
+        let mut bursts = Bursts::default();
+        let mut draws = Draws::new(1, 2, 3, 4, 5);
         let lost: Vec<bool> = (0..200_000u64)
             .map(|n| bursts.loses(&burst, 7, (0, 1), n * SECOND / 10, &mut draws))
             .collect();
@@ -301,7 +302,8 @@ mod tests {
 
     #[test]
     fn old_datagrams_come_back_unchanged() {
-        let (mut replays, mut draws) = (Replays::default(), Draws::new(1, 2, 3, 4, 5));
+        let mut replays = Replays::default();
+        let mut draws = Draws::new(1, 2, 3, 4, 5);
         assert_eq!(replays.pick(&mut draws), None);
         for n in 0..10_000u32 {
             replays.note(n as usize, 1, &n.to_le_bytes(), &mut draws);

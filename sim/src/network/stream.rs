@@ -232,7 +232,8 @@ mod tests {
     }
 
     fn opened() -> (Streams, ConnectionId, StreamId) {
-        let (mut streams, id) = (Streams::default(), stream_id());
+        let mut streams = Streams::default();
+        let id = stream_id();
         let connection = streams.open(3, id, 4);
         (streams, connection, id)
     }

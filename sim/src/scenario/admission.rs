@@ -37,7 +37,8 @@ impl Rule {
 
     /// Configures a world whose nodes have not started.
     pub(super) fn apply(&self, world: &mut World, seed: u64) {
-        let (count, rng) = (world.len(), &mut super::plan::draws(seed, self));
+        let count = world.len();
+        let rng = &mut super::plan::draws(seed, self);
         for node in self.nodes.pick(count, rng) {
             world.set_admission_rule(node);
         }

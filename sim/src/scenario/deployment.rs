@@ -24,14 +24,16 @@ impl Deployment {
                 "deployment.by_name requires deployment.seeds".to_owned(),
             ));
         }
-        let (mut seeds, mut snapshots) = (self.seeds.iter(), self.snapshots.iter());
+        let mut seeds = self.seeds.iter();
+        let mut snapshots = self.snapshots.iter();
         seeds.try_for_each(|it| it.validate("deployment.seeds", count))?;
         snapshots.try_for_each(|it| it.validate("deployment.snapshots", count))
     }
 
     /// Configures a world whose nodes have not started.
     pub(super) fn apply(&self, world: &mut World, seed: u64) {
-        let (count, rng) = (world.len(), &mut super::plan::draws(seed, self));
+        let count = world.len();
+        let rng = &mut super::plan::draws(seed, self);
         for node in self.snapshots.iter().flat_map(|it| it.pick(count, rng)) {
             world.keep_snapshot(node);
         }

@@ -16,7 +16,8 @@ use crate::{Link, Op, World};
 /// interventions are counted in the report. Returns `true` if there were any.
 pub(super) fn heal(world: &mut World, base: Link, report: &mut Report) -> bool {
     if !world.network.is_lossless() {
-        let (latency, mtu) = (base.latency, base.mtu);
+        let latency = base.latency;
+        let mtu = base.mtu;
         world.set_links(Link {
             latency,
             mtu,

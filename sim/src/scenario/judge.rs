@@ -66,7 +66,8 @@ impl Trial {
 
     pub(super) fn judge(&self, world: &World, report: &Report) -> Result<(), Failure> {
         self.first_violation(world, report).map_or(Ok(()), Err)?;
-        let (expect, count) = (&self.expect, |what| report.tally(what).unwrap_or(0));
+        let expect = &self.expect;
+        let count = |what| report.tally(what).unwrap_or(0);
         let fail = |expected: &str, found: String| Err(world.failure(expected, found));
         if count(WRONG_VIEWS) > 0
             && let Some(split) = self.split(world)

@@ -115,10 +115,12 @@ impl Live {
         let usage = self.world.total_usage();
         let sent = usage.datagram_bytes_sent + usage.stream_bytes_sent;
         let new = sent - std::mem::replace(&mut self.sent, sent);
-        let (world, count) = (&self.world, self.world.len());
+        let world = &self.world;
+        let count = self.world.len();
         let (running, agreeing) = Truth::of(world).matching(world);
         let began = self.began();
-        let (mut doubters, mut hops) = (vec![0; count], Vec::new());
+        let mut doubters = vec![0; count];
+        let mut hops = Vec::new();
         if let Some(ripples) = world.find_check::<Ripples>() {
             doubters = (0..count).map(|node| ripples.doubters(node)).collect();
             let new = ripples.since(self.hops);

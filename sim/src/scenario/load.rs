@@ -150,7 +150,8 @@ impl Trial {
                 break;
             }
         }
-        let (reach, crossings) = (reach(&world), world.find_check::<Crossings>());
+        let reach = reach(&world);
+        let crossings = world.find_check::<Crossings>();
         let (times, lost) = reach.times(&world);
         let bytes = world
             .running()
@@ -202,7 +203,8 @@ impl Trial {
             let usage = world.usage(last);
             usage.bytes_sent() + usage.datagram_bytes_received + usage.stream_bytes_received
         };
-        let (start, before) = (world.now(), bytes(&world));
+        let start = world.now();
+        let before = bytes(&world);
         while world.now().since(start) < DRAIN_TIMEOUT {
             world.run_for(Duration::from_millis(1))?;
             let repaired = match missed {

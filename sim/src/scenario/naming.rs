@@ -39,7 +39,8 @@ impl Trial {
     }
 
     pub(super) fn census(&self) -> Census<'_> {
-        let (roster, count) = (&self.roster, self.cluster.nodes);
+        let roster = &self.roster;
+        let count = self.cluster.nodes;
         Census::new(roster, count, &self.network, &self.region_names)
     }
 

@@ -66,10 +66,15 @@ fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
         let accepted = "expect.taken_for_failed: expected a whole number from 0 up";
         most = Some(number.map_err(|_| serde::de::Error::custom(accepted))?);
     }
-    let (mut region_tags, mut state_visible_within) = (false, None);
-    let (mut audit, mut recovers, mut deployment) = (false, false, Deployment::default());
-    let (mut settings, mut options) = (MoreSettings::default(), Vec::new());
-    let (mut admission, mut kinds) = (None, Vec::new());
+    let mut region_tags = false;
+    let mut state_visible_within = None;
+    let mut audit = false;
+    let mut recovers = false;
+    let mut deployment = Deployment::default();
+    let mut settings = MoreSettings::default();
+    let mut options = Vec::new();
+    let mut admission = None;
+    let mut kinds = Vec::new();
     let mut variants = Vec::new();
     let mut roster = Roster::default();
     let mut hardware = Hardware::default();

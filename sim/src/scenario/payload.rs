@@ -10,7 +10,8 @@ const BEYOND: usize = 1 << 16;
 
 /// Rejects user events and queries that their senders would refuse as too large.
 pub(super) fn validate(scenario: &Scenario, params: &Params) -> Result<(), Invalid> {
-    let (mut events, mut queries) = (Vec::new(), Vec::new());
+    let mut events = Vec::new();
+    let mut queries = Vec::new();
     for (nth, work) in scenario.work.iter().enumerate() {
         let event = work.event.iter().map(|it| it.payload);
         events.extend(event.map(|payload| (format!("work.{nth}.event.payload"), payload)));
@@ -63,7 +64,8 @@ fn check(sent: &[(String, usize)], takes: &mut dyn FnMut(usize) -> bool) -> Resu
         if *payload < BEYOND && takes(*payload) {
             continue;
         }
-        let (mut most, mut beyond) = (0, BEYOND.min(*payload));
+        let mut most = 0;
+        let mut beyond = BEYOND.min(*payload);
         while beyond - most > 1 {
             let middle = usize::midpoint(most, beyond);
             match takes(middle) {

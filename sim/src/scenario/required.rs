@@ -52,7 +52,8 @@ impl Trial {
     pub fn required(&self, report: &Report) -> Vec<Required> {
         let mut all = Vec::new();
         let mut add = |what: &str, found: &dyn Display| {
-            let (what, found) = (what.to_owned(), found.to_string());
+            let what = what.to_owned();
+            let found = found.to_string();
             all.push(Required { what, found });
         };
         let expect = &self.scenario.expect;

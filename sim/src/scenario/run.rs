@@ -146,7 +146,8 @@ impl Trial {
                     .failure("all nodes join", run.world.views().to_string()));
             }
         }
-        (run.start, *joining) = (Some(run.world.now()), run.world.total_usage());
+        run.start = Some(run.world.now());
+        *joining = run.world.total_usage();
         run.report.began_at = run.world.now().as_nanos() as f64 / 1e9;
         self.plan(run.world, run.report.seed);
 
@@ -161,12 +162,14 @@ impl Trial {
 
         // Convergence, without help. The deadline counts from when a node was last saturated, or lost the
         // vote on its name.
-        let (calm, bound) = (run.passed(), self.expect.converged_within.map(|it| it.0));
+        let calm = run.passed();
+        let bound = self.expect.converged_within.map(|it| it.0);
         let allowed = bound.unwrap_or(total.saturating_sub(calm));
         for _ in 0..MAX_DEADLINES {
             let ends = run.world.hosts.iter().map(|it| it.ended);
             let troubled = run.since_start(ends.fold(run.world.hosts.saturated, Ord::max));
-            let (deadline, before) = (troubled.max(calm) + allowed, run.passed());
+            let deadline = troubled.max(calm) + allowed;
+            let before = run.passed();
             if let Some(took) = run.converge(deadline.saturating_sub(before))? {
                 run.report.converged_after = Some((before - calm).as_secs_f64() + took);
                 break;

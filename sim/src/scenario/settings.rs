@@ -45,7 +45,8 @@ macro_rules! settings {
             /// Returns the overrides that match `config`, except for `max_coordinates`.
             #[must_use]
             pub fn of(config: &Config) -> Self {
-                let (mut lan, on) = (Config::lan(), config.lifeguard);
+                let mut lan = Config::lan();
+                let on = config.lifeguard;
                 lan.max_coordinates = config.max_coordinates;
                 Self {
                     profile: Profile::Lan,

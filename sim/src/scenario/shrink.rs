@@ -118,7 +118,8 @@ fn candidates(from: &Scenario) -> Vec<Scenario> {
             out.push(smaller);
         }
     };
-    let (faults, work) = (from.faults.len(), from.work.len());
+    let faults = from.faults.len();
+    let work = from.work.len();
     if faults > 1 {
         offer(&|it| drop(it.faults.drain(..faults / 2)));
         offer(&|it| it.faults.truncate(faults / 2));

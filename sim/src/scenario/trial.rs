@@ -109,7 +109,8 @@ impl Trial {
         for fault in &mut trial.host_faults {
             fault.end_within(trial.scenario.lasts.0);
         }
-        let (params, nodes) = (trial.params()?, trial.cluster.nodes);
+        let params = trial.params()?;
+        let nodes = trial.cluster.nodes;
         let in_file_order = trial.clone();
         let all = std::mem::take(&mut trial.workloads);
         let mut plain = trial.scenario.clone();
@@ -242,7 +243,8 @@ impl Trial {
     #[doc(hidden)]
     #[must_use]
     pub fn overrun(&self) -> Option<String> {
-        let (end, lasts) = (self.calm_from(), self.lasts);
+        let end = self.calm_from();
+        let lasts = self.lasts;
         if end <= lasts.0 {
             return None;
         }
@@ -292,7 +294,8 @@ impl Trial {
         for (key, is_set) in [("audit", self.audit), ("recovers", self.recovers)] {
             insert_key(&mut text, "expect", key, is_set.then_some(true));
         }
-        let (failed, visible) = (self.taken_for_failed, self.state_visible_within);
+        let failed = self.taken_for_failed;
+        let visible = self.state_visible_within;
         insert_key(&mut text, "expect", "taken_for_failed", failed);
         insert_key(&mut text, "expect", "state_visible_within", visible);
         insert(&mut text, "hosts", &self.hardware);

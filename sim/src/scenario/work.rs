@@ -162,7 +162,8 @@ impl Work {
         }
         let end = self.end(lasts);
         let in_turns = self.join.is_some() || self.leave.is_some();
-        let (mut at, mut nth) = (self.from.0, 0);
+        let mut at = self.from.0;
+        let mut nth = 0;
         while at < end {
             let node = match in_turns {
                 true if nth == nodes.len() => break,

@@ -104,7 +104,7 @@ impl World {
         self.hosts[node].start_work(node, &mut self.engine, &self.network.streams);
     }
 
-    /// Delivers the backlog of a node that can read again, in batches with a tick between them.
+    /// Delivers the backlog of a node that can read again, in parts with a tick between them.
     pub(super) fn read_backlog(&mut self, node: usize) {
         let host = &mut self.hosts[node];
         if host.cpu.is_some() && !host.backlog.is_empty() {

@@ -265,7 +265,7 @@ impl World {
         }
     }
 
-    /// Resumes a paused node. Like an adapter, it reads a batch of queued inputs before it runs its
+    /// Resumes a paused node. Like an adapter, it reads several queued inputs before it runs its
     /// timers.
     pub fn resume(&mut self, node: usize) {
         if self.state(node) != State::Paused {

@@ -76,8 +76,8 @@ async fn coordinates(
 ) -> Result<BTreeMap<String, Coordinate>, ClientError> {
     let client = Arc::new(client);
     let mut found = BTreeMap::new();
-    for batch in members.chunks(PIPELINED) {
-        let requests = batch.iter().map(|member| {
+    for chunk in members.chunks(PIPELINED) {
+        let requests = chunk.iter().map(|member| {
             let client = Arc::clone(&client);
             let name = member.name.clone();
             async move { (client.coordinate(&name).await, name) }

@@ -8,13 +8,13 @@ use crate::rpc::codec::Decode as _;
 use crate::rpc::protocol::{self as msg, command};
 
 /// Events that are submitted together.
-const MAX_BATCH_EVENTS: usize = 64;
+const MAX_EVENTS_AT_ONCE: usize = 64;
 
 impl Connection {
     pub(super) async fn user_event(&mut self) -> Replied {
         let first: msg::EventRequest = self.body().await?;
         let mut requests = vec![(self.header.seq, first)];
-        while requests.len() < MAX_BATCH_EVENTS
+        while requests.len() < MAX_EVENTS_AT_ONCE
             && let Some(request) = self.buffered_event()
         {
             self.agent.telemetry.count("agent.ipc.command");

@@ -40,7 +40,8 @@ impl Suspicions {
         change: impl FnOnce(&mut Suspicion) -> T,
     ) -> Option<T> {
         let suspicion = self.by_member.get_mut(&member)?;
-        let (before, result) = (suspicion.wake(), change(suspicion));
+        let before = suspicion.wake();
+        let result = change(suspicion);
         if suspicion.wake() != before {
             self.by_wake.remove(&(before, member));
             self.by_wake.insert((suspicion.wake(), member));
@@ -99,7 +100,8 @@ mod tests {
             ops in prop::collection::vec((0..8_u8, 0..200_u32, 0..500_u64), 1..900),
         ) {
             let config = Config::lan();
-            let (mut suspicions, mut model) = (Suspicions::default(), BTreeMap::new());
+            let mut suspicions = Suspicions::default();
+            let mut model = BTreeMap::new();
             let mut now = Instant::ZERO;
             for (op, member, time) in ops {
                 match op {

@@ -146,7 +146,8 @@ mod tests {
     proptest! {
         #[test]
         fn what_was_added_and_not_removed_is_found(ops: Vec<(bool, u8)>) {
-            let (mut index, mut model) = (Index::default(), BTreeSet::new());
+            let mut index = Index::default();
+            let mut model = BTreeSet::new();
             for (add, number) in ops {
                 let number = Number::from(number % 64);
                 let key = hash(number);

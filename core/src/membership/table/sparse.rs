@@ -92,7 +92,8 @@ mod tests {
     proptest! {
         #[test]
         fn it_behaves_like_a_map(ops in prop::collection::vec((0..64_usize, any::<Option<u8>>()), 0..300)) {
-            let (mut sparse, mut model) = (Sparse::default(), BTreeMap::new());
+            let mut sparse = Sparse::default();
+            let mut model = BTreeMap::new();
             for (at, value) in ops {
                 prop_assert_eq!(sparse.get(at), model.get(&at));
                 if let Some(value) = value {

@@ -199,7 +199,9 @@ pub fn read_conflict_response(payload: &[u8]) -> Result<Option<MemberRecord<'_>>
     let mut name = RawName::new(b"");
     let mut ip = &[][..];
     let mut port = 0;
-    let (mut tags, mut status, mut v) = (&[][..], 0, [0; 6]);
+    let mut tags = &[][..];
+    let mut status = 0;
+    let mut v = [0; 6];
     record!(reader: MessageError, {
         b"Name" => name = read_name(reader)?,
         b"Addr" => ip = reader.bytes()?,

@@ -85,7 +85,8 @@ pub(super) fn read_ping<'a>(
     let mut seq = 0;
     let mut target = NO_NAME;
     let mut source_name = NO_NAME;
-    let (mut ip, mut port) = (&[][..], 0);
+    let mut ip = &[][..];
+    let mut port = 0;
     record!(reader: MessageError, {
         b"SeqNo" => seq = reader.u32()?,
         b"Node" => target = read_name(reader)?,
@@ -127,7 +128,8 @@ fn read_indirect_ping<'a>(
     let mut target_ip = &[][..];
     let mut target_port = 0;
     let mut nack = false;
-    let (mut ip, mut port) = (&[][..], 0);
+    let mut ip = &[][..];
+    let mut port = 0;
     record!(reader: MessageError, {
         b"SeqNo" => seq = reader.u32()?,
         b"Target" => target_ip = reader.bytes()?,

@@ -28,7 +28,8 @@ impl Check for Backpressure {
     describe! { "a full queue delays or refuses messages", STARTED | SENT | EVENTS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (world, node) = (seen.world, seen.node);
+        let world = seen.world;
+        let node = seen.node;
         match seen.what {
             What::Started { .. } => self.in_flight.retain(|(sender, _), _| *sender != node),
             What::MessageSent { id, .. } => {
@@ -89,7 +90,8 @@ mod tests {
     #[test]
     fn a_needless_refusal_a_delivery_without_room_and_an_endless_message_fail() {
         let mut world = World::builder(1).nodes(2).joined().build();
-        let (to, payload) = ("node-1", &b"job"[..]);
+        let to = "node-1";
+        let payload = &b"job"[..];
         let id = world.send(0, to, payload).expect("running");
         let sent = What::MessageSent { id, to, payload };
         let result = Err(StreamFailure::QueueFull);

@@ -14,8 +14,8 @@ use crate::world::World;
 const IDLE_PROBES: u32 = 60;
 /// On longer links, a first guess of the round-trip time can cause a retransmission.
 const SHORT_LATENCY: Duration = Duration::from_millis(5);
-/// How long a link may hold a payload back in order to batch it.
-const BATCH_DELAY: Duration = Duration::from_millis(2);
+/// How long a link may hold a payload back in order to fill a packet.
+const FILL_DELAY: Duration = Duration::from_millis(2);
 /// Round trips that a single operation may take: a tree of depth five, and a response.
 const ROUND_TRIPS: u32 = 6;
 /// Each further round trip must move this many bytes of a burst.
@@ -99,7 +99,8 @@ impl Sample {
             // A healthy clock may be off by 1 %. A health score stretches each interval by
             // its value, and falls by one with each probe.
             let stretched = f64::from(score) * (f64::from(score) + 3.0) / 2.0;
-            let (missing, slack) = (expected - probes as f64, 1.0 + expected / 50.0);
+            let missing = expected - probes as f64;
+            let slack = 1.0 + expected / 50.0;
             if node.alive_count() > 1 && !(-slack..=slack + stretched).contains(&missing) {
                 bail!("node {index} sent {probes} probes in {elapsed:?}");
             }
@@ -156,7 +157,7 @@ fn relay_bytes(params: &QueryParams) -> u64 {
 
 impl Calm {
     fn add_work(&mut self, seen: &Observation<'_>, bytes: usize) {
-        let round_trip = 2 * seen.world.network.longest_latency() + BATCH_DELAY;
+        let round_trip = 2 * seen.world.network.longest_latency() + FILL_DELAY;
         let transfer = round_trip * (bytes + OVERHEAD_BYTES) as u32 / BYTES_PER_ROUND_TRIP;
         self.work_bytes += (bytes + OVERHEAD_BYTES) as u64;
         self.last_work = seen.at;
@@ -183,7 +184,9 @@ impl Check for Calm {
     describe!("a calm cluster needs no fallback", EVENTS | SENT | QUERIES);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (world, node, what) = (seen.world, seen.node, seen.what);
+        let world = seen.world;
+        let node = seen.node;
+        let what = seen.what;
         match what {
             What::Sent { name, payload, .. } => self.add_work(seen, name.len() + payload.len()),
             What::Submitted { bytes, .. } => self.add_work(seen, bytes),
@@ -213,7 +216,8 @@ impl Check for Calm {
 
     fn verify(&mut self, world: &World) -> Verdict {
         if world.phase() != Phase::Steady {
-            (self.steady, self.idle) = (None, None);
+            self.steady = None;
+            self.idle = None;
             return Ok(());
         }
         let sample = || Sample {

@@ -45,7 +45,9 @@ struct Return {
 
 impl CatchUp {
     pub(super) fn observe(&mut self, ledger: &Ledger, seen: &Observation<'_>) {
-        let (world, node, at) = (seen.world, seen.node, seen.at);
+        let world = seen.world;
+        let node = seen.node;
+        let at = seen.at;
         // Only the first join after a start decides about a replay.
         let is_fresh = self.fresh == Some((node, at));
         let has_joined = |node: usize| world.hosts[node].rejoin.joined == Some(true);
@@ -114,7 +116,9 @@ impl CatchUp {
         let is_due = |at| self.within.map_or(converged, |it| at + it < world.now());
         let due = self.pending.partition_point(|it| is_due(it.at));
         for it in self.pending.drain(..due) {
-            let (node, at, host) = (it.node, it.at, &world.hosts[it.node]);
+            let node = it.node;
+            let at = it.at;
+            let host = &world.hosts[it.node];
             let interrupted = world.network.is_cut() || world.network.disturbed > at;
             if !host.is_healthy() || host.disturbed > at || interrupted && self.within.is_some() {
                 continue;
@@ -147,7 +151,8 @@ fn established_peers(world: &World, node: usize, at: Instant) -> impl Iterator<I
 /// Returns the events after a Lamport time that all established peers have, or `None` if there are
 /// no such nodes. Without a time, it goes back as far as every node's history does.
 fn history(ledger: &Ledger, seen: &Observation<'_>, after: Option<u64>) -> Option<Vec<usize>> {
-    let (world, node) = (seen.world, seen.node);
+    let world = seen.world;
+    let node = seen.node;
     let others: Vec<usize> = established_peers(world, node, seen.at).collect();
     let after = after.or_else(|| {
         let latest = ledger.events.iter().map(|event| event.ltime.get()).max()?;

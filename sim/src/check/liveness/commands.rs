@@ -51,7 +51,8 @@ impl Check for Commands {
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         use Operation::*;
 
-        let (world, node) = (seen.world, seen.node);
+        let world = seen.world;
+        let node = seen.node;
         self.pending.resize(world.len(), Pending::default());
         match seen.what {
             What::Started { snapshot, .. } => {
@@ -88,7 +89,8 @@ impl Check for Commands {
             if host.leaving {
                 bail!("node {node} has not left after {limit:?}");
             }
-            let (outcomes, expected) = (host.outcomes.len(), pending.outcomes);
+            let outcomes = host.outcomes.len();
+            let expected = pending.outcomes;
             if !(expected..=expected + usize::from(pending.may_rejoin)).contains(&outcomes) {
                 bail!("node {node} reported {outcomes} outcomes of commands, expected {expected}");
             }

@@ -33,7 +33,8 @@ impl Check for Coordinates {
     describe!("coordinates predict round-trip times");
 
     fn verify(&mut self, world: &World) -> Verdict {
-        let (params, latency) = (&world.params, world.network.longest_latency());
+        let params = &world.params;
+        let latency = world.network.longest_latency();
         self.peak_latency = self.peak_latency.max(latency);
         let settled = !has_delayed_packets(world.faults())
             && latency == self.peak_latency
@@ -55,7 +56,8 @@ impl Check for Coordinates {
         };
         let mut errors: Vec<Duration> = world.running().skip(1).map(error).collect();
         errors.sort_unstable();
-        let (median, limit) = (errors[(errors.len() - 1) / 2], latency.max(RESOLUTION));
+        let median = errors[(errors.len() - 1) / 2];
+        let limit = latency.max(RESOLUTION);
         self.judged += 1;
         if median > limit {
             bail!("node {first}'s estimates have a median error of {median:?}, over {limit:?}");

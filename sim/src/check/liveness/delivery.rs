@@ -160,10 +160,12 @@ impl Delivery {
     fn deliver(&mut self, seen: &Observation<'_>, event: &UserEvent) -> Verdict {
         self.deliveries += 1;
         let receipt = self.ledger.deliver(seen, event);
-        let (node, events) = (seen.node, &self.ledger.events);
+        let node = seen.node;
+        let events = &self.ledger.events;
         let wrong = match receipt {
             Receipt::NeverSent => {
-                let (name, ltime) = (&event.name, event.ltime.get());
+                let name = &event.name;
+                let ltime = event.ltime.get();
                 format!("{name:?} (Lamport time {ltime}), which was never sent")
             }
             Receipt::Duplicate(id) => format!("{} twice", events[id]),
@@ -228,7 +230,8 @@ impl Check for Delivery {
     }
 
     fn tally(&self) -> Tally {
-        let (events, catch_up) = (self.ledger.events.len() as u64, &self.catch_up);
+        let events = self.ledger.events.len() as u64;
+        let catch_up = &self.catch_up;
         let missed = self.missed + catch_up.missed;
         vec![
             ("deliveries", self.deliveries),

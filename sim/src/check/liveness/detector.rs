@@ -38,8 +38,11 @@ pub struct Suspicions {
 
 impl Suspicions {
     fn on_verdict(&mut self, seen: &Observation<'_>, event: &MemberEvent) -> Verdict {
-        let (world, node, name) = (seen.world, seen.node, event.member.name());
-        let (host, params) = (&world.hosts[node], &world.hosts[node].params);
+        let world = seen.world;
+        let node = seen.node;
+        let name = event.member.name();
+        let host = &world.hosts[node];
+        let params = &world.hosts[node].params;
         let is_first = self.lone.is_first_verdict(world, &event.member);
         let key = (node, name.clone(), event.member.incarnation());
         let applies = params.lifeguard.suspicion && !host.leaving;
@@ -82,7 +85,8 @@ impl Check for Suspicions {
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         self.lone.observe(seen);
-        let (world, index) = (seen.world, seen.node);
+        let world = seen.world;
+        let index = seen.node;
         let now = || world.hosts[index].clock.local(seen.at);
         match (seen.what, self.rounds.get_mut(index)) {
             (What::Started { .. }, Some(round)) => {
@@ -99,7 +103,8 @@ impl Check for Suspicions {
             }
             (What::Waits { .. }, Some((start, before, total))) => {
                 if now().since(*start) > world.hosts[index].params.probe_timeout {
-                    (*start, *before) = (now(), *total);
+                    *start = now();
+                    *before = *total;
                 }
                 let counters = world.node(index).map(Node::counters);
                 *total = counters.map_or(0, |it| it.verification_pings);
@@ -154,10 +159,12 @@ struct Prober {
 
 impl Lifeguard {
     fn on_wait(&mut self, world: &World, index: usize, node: &Node) -> Verdict {
-        let (counters, score) = (node.counters(), node.health_score());
+        let counters = node.counters();
+        let score = node.health_score();
         let prober = self.probers.entry(index).or_default();
         let before = *prober;
-        (prober.score, prober.probes) = (score, counters.probes);
+        prober.score = score;
+        prober.probes = counters.probes;
         prober.failed_probes = counters.failed_probes;
         if counters.probes != before.probes {
             prober.received_before_probe = counters.datagrams_received;
@@ -199,7 +206,8 @@ impl Check for Lifeguard {
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         self.lone.observe(seen);
-        let (world, index) = (seen.world, seen.node);
+        let world = seen.world;
+        let index = seen.node;
         let node = world.hosts.get(index).and_then(|it| it.node.as_deref());
         match (seen.what, node) {
             (What::Started { .. }, _) => drop(self.probers.remove(&index)),

@@ -52,7 +52,9 @@ impl Freshness {
         if !witness(write.writer) || world.node(write.writer).is_none() {
             return Ok(false);
         }
-        let (key, writer, deadline) = (&write.key, write.writer, self.deadline);
+        let key = &write.key;
+        let writer = write.writer;
+        let deadline = self.deadline;
         let same_key = |it: &&Write| it.owner == write.owner && it.key == *key;
         let accepted: Vec<&Write> = self.pending.iter().filter(same_key).collect();
         let expired = accepted.iter().filter_map(|it| it.expiry).min();

@@ -59,7 +59,8 @@ impl Open {
     }
 
     fn judge(&self, summary: QuerySummary) -> Verdict {
-        let (acks, responses) = (self.acks, self.responses);
+        let acks = self.acks;
+        let responses = self.responses;
         if (summary.acks, summary.responses) != (acks, responses) {
             bail!("emitted {acks} acks and {responses} responses, but ended with {summary:?}");
         }
@@ -104,7 +105,8 @@ impl Check for QueryOutcomes {
     describe!("queries account for every member", QUERIES);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (world, node) = (seen.world, seen.node);
+        let world = seen.world;
+        let node = seen.node;
         match seen.what {
             What::Addressed { query, params } => {
                 self.sent += 1;

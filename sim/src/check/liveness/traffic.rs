@@ -110,7 +110,8 @@ impl Check for Traffic {
     }
 
     fn verify(&mut self, world: &World) -> Verdict {
-        let (now, passed) = (world.now(), world.now().since(self.window_start));
+        let now = world.now();
+        let passed = world.now().since(self.window_start);
         if passed < WINDOW {
             return Ok(());
         }
@@ -123,7 +124,8 @@ impl Check for Traffic {
         let converged = world.phase() >= Phase::Converged && drained;
 
         // From here on, all amounts are bytes per second.
-        let (seconds, nodes) = (passed.as_secs_f64(), world.len() as f64);
+        let seconds = passed.as_secs_f64();
+        let nodes = world.len() as f64;
         let work = if converged { total - previous } else { total } / seconds;
         let state = self.full_state(world) / seconds;
         // Both sides of a push/pull send their state.
@@ -131,9 +133,11 @@ impl Check for Traffic {
         let scheduled = period.map_or(0.0, |period| 4.0 * state * seconds / period.as_secs_f64());
         let repair = if converged { 0.0 } else { 2.0 * nodes } * (state + work);
 
-        let (mut mean, mut allowed_mean) = (0.0, 8.0 * state / nodes);
+        let mut mean = 0.0;
+        let mut allowed_mean = 8.0 * state / nodes;
         for (node, host) in world.hosts.iter().enumerate() {
-            let (sent, local) = (host.usage.bytes_sent(), host.clock.local(now));
+            let sent = host.usage.bytes_sent();
+            let local = host.clock.local(now);
             let (before, then) = mem::replace(&mut self.baseline[node], (sent, local));
             let rate = (sent - before) as f64 / local.since(then).max(passed).as_secs_f64();
             self.windows += u64::from(rate > 0.0);

@@ -36,7 +36,8 @@ impl Check for Agreement {
     describe!("undisturbed nodes agree");
 
     fn verify(&mut self, world: &World) -> Verdict {
-        let (now, before) = (world.now(), std::mem::take(&mut self.wrong_since));
+        let now = world.now();
+        let before = std::mem::take(&mut self.wrong_since);
         let bound = self.bound.or(world.settling_time());
         let Some(bound) = bound.filter(|&bound| world.is_healed_for(bound)) else {
             return Ok(());

@@ -21,21 +21,24 @@ impl Check for Admission {
     describe!("admission rules decide who is a member", EVENTS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (world, node) = (seen.world, seen.node);
+        let world = seen.world;
+        let node = seen.node;
         let refuses = |name| world.refuses(node, name);
         match seen.what {
             What::Event(Event::Newcomer(member)) if refuses(member.name()) => self.refused += 1,
             What::Event(Event::Newcomer(member)) => {
                 self.admitted += 1;
                 // The world applies the rule before it reports the event.
-                let (name, limit) = (member.name(), world.hosts[node].params.max_members as usize);
+                let name = member.name();
+                let limit = world.hosts[node].params.max_members as usize;
                 let lacks = |it: &Node| it.member(name).is_none() && it.member_count() < limit;
                 if world.node(node).is_some_and(lacks) {
                     bail!("node {node} admitted {name}, but does not list it");
                 }
             }
             What::Event(Event::Member(change)) if refuses(change.member.name()) => {
-                let (kind, name) = (change.kind, change.member.name());
+                let kind = change.kind;
+                let name = change.member.name();
                 bail!("node {node} refuses {name}, but reported {kind:?} for it");
             }
             What::Event(Event::StateChanged { member }) if refuses(member) => {
@@ -88,7 +91,8 @@ impl Check for NameVotes {
         else {
             return Ok(());
         };
-        let (world, node) = (seen.world, seen.node);
+        let world = seen.world;
+        let node = seen.node;
         let mut faults = world.faults().iter();
         let alone = faults.all(|it| it.1 == 0 || matches!(it.0, "shared_names" | "late_starts"));
         let outvoted = world.len() > 3 && 3 * for_rival >= 2 * world.len();

@@ -63,7 +63,8 @@ struct Key {
 impl ClockSkew {
     fn compare(&mut self, world: &World, node: usize) -> Verdict {
         let copy = copy_at(world, node);
-        let (host, now) = (&world.hosts[node], world.now());
+        let host = &world.hosts[node];
+        let now = world.now();
         let is_recent = |at: &Instant| host.clock.local(now).since(*at) <= REPORT_INTERVAL;
         let has_reported = self.reported.get(&node).is_some_and(is_recent);
         for (name, key) in &mut self.keys {
@@ -99,7 +100,8 @@ impl Check for ClockSkew {
     describe! { "wrong wall clocks are contained and reported", STARTED | SENT | EVENTS | WAITS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (node, host) = (seen.node, &seen.world.hosts[seen.node]);
+        let node = seen.node;
+        let host = &seen.world.hosts[seen.node];
         match seen.what {
             What::Started { .. } => {
                 self.reported.remove(&node);
@@ -172,14 +174,15 @@ mod tests {
         let mut world = World::builder(1).nodes(2).joined().build();
         world.cut(crate::Cut::one_way([0], [1]));
         let mut check = ClockSkew::default();
-        let (set, delete) = (
-            |it| StateWrites::new().set("a", it),
-            StateWrites::new().remove("a"),
-        );
+        let set = |it| StateWrites::new().set("a", it);
+        let delete = StateWrites::new().remove("a");
         for (node, batch) in &[(0, set("1")), (0, delete), (1, set("2"))] {
-            let (node, scope) = (*node, StateScope::Cluster);
+            let node = *node;
+            let scope = StateScope::Cluster;
             world.write_state(node, scope, batch).expect("running");
-            let (at, what, world) = (world.now(), What::Wrote { scope, batch }, &world);
+            let at = world.now();
+            let what = What::Wrote { scope, batch };
+            let world = &world;
             let seen = Observation {
                 at,
                 node,
@@ -196,7 +199,8 @@ mod tests {
     fn a_missing_report_an_unfounded_one_and_a_write_without_effect_fail() {
         let mut world = World::builder(1).nodes(2).joined().build();
         world.set_wall_clock_offset(0, 3_600_000);
-        let (scope, batch) = (StateScope::Cluster, &StateWrites::new().set("a", "1"));
+        let scope = StateScope::Cluster;
+        let batch = &StateWrites::new().set("a", "1");
         world.write_state(0, scope, batch).expect("running");
         world.run_for(Duration::from_secs(1)).expect("no fault");
         let mut check = ClockSkew::default();

@@ -55,7 +55,8 @@ impl ClusterKeys {
         self.comparisons += 1;
         let copy = copy_at(world, node);
         for (key, history) in &mut self.keys {
-            let (shown, floor) = (copy.get(key), history.floors.get(&node).copied());
+            let shown = copy.get(key);
+            let floor = history.floors.get(&node).copied();
             if shown.is_none() && floor.is_none() {
                 continue;
             }
@@ -77,7 +78,8 @@ impl Check for ClusterKeys {
     describe! { "the last writer of a cluster key wins", STARTED | SENT | EVENTS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (at, node) = (seen.at, seen.node);
+        let at = seen.at;
+        let node = seen.node;
         match seen.what {
             What::Wrote { scope, batch } if scope != StateScope::Local => {
                 let host = &seen.world.hosts[node];
@@ -108,7 +110,9 @@ impl Check for ClusterKeys {
             // A write can be lost in a crash before it has left its writer.
             let survives =
                 |it: &Write| world.is_up_since(it.node, it.at) && peers.contains(&it.node);
-            let (peer, own, theirs) = (peers[0], copy_at(world, node), copy_at(world, peers[0]));
+            let peer = peers[0];
+            let own = copy_at(world, node);
+            let theirs = copy_at(world, peers[0]);
             for (key, history) in &mut self.keys {
                 let mut writes = history.writes.iter();
                 if let Some(due) = writes.rfind(|it| overdue(it) && survives(it)) {
@@ -147,7 +151,8 @@ mod tests {
     #[test]
     fn a_deletion_without_effect_fails() {
         let mut world = World::builder(1).nodes(2).joined().build();
-        let (mut check, scope) = (ClusterKeys::default(), StateScope::Cluster);
+        let mut check = ClusterKeys::default();
+        let scope = StateScope::Cluster;
         let set = StateWrites::new().set("a", "1");
         world.write_state(0, scope, &set).expect("running");
         for (batch, passes) in [(&set, true), (&StateWrites::new().remove("a"), false)] {

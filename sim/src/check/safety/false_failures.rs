@@ -71,7 +71,8 @@ impl Check for FalseFailures {
     }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (world, node) = (seen.world, seen.node);
+        let world = seen.world;
+        let node = seen.node;
         self.reachability.observe(seen);
         let excuse = self.verdicts.observe(seen);
         if let What::Started { .. } = seen.what {
@@ -80,7 +81,8 @@ impl Check for FalseFailures {
         let What::Event(Event::Member(change)) = seen.what else {
             return Ok(());
         };
-        let (name, failed) = (change.member.name(), change.kind == MemberEventKind::Failed);
+        let name = change.member.name();
+        let failed = change.kind == MemberEventKind::Failed;
         let leaves = change.kind == MemberEventKind::Leave;
         let Some(member) = world.index_of(name) else {
             return Ok(());

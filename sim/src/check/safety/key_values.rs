@@ -13,7 +13,7 @@ use crate::world::World;
 ///
 /// - After every change, a node's copy of a member's state equals the result of some prefix of that
 ///   member's writes, and the prefix never shrinks. A restart begins a new sequence of writes.
-/// - A batch is visible whole or not at all.
+/// - The writes of one call are visible together or not at all.
 /// - A value with a TTL does not disappear early.
 /// - Once the world has converged, every write and expiry is visible within the
 ///   [settling time](crate::check::settling_time), even while writes continue. This does not apply to the
@@ -79,7 +79,8 @@ impl KeyValues {
         let history = histories.entry(process(seen.world, seen.node));
         let models = &mut history.or_default().models;
         models.resize_with(models.len().max(1), Default::default);
-        let (mut model, written) = (models[models.len() - 1].1.clone(), seen.at);
+        let mut model = models[models.len() - 1].1.clone();
+        let written = seen.at;
         for (key, text, ttl) in batch.iter() {
             match text.map(Arc::from) {
                 Some(text) => model.insert(key.into(), Value { text, written, ttl }),
@@ -136,7 +137,8 @@ impl Check for KeyValues {
     describe! { "key-value writes become visible in order", STARTED | SENT | EVENTS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (world, node) = (seen.world, seen.node);
+        let world = seen.world;
+        let node = seen.node;
         match seen.what {
             What::Wrote { scope, batch } if scope != StateScope::Cluster => self.write(seen, batch),
             What::Started { .. } => self.forget(node, None),
@@ -161,7 +163,8 @@ impl Check for KeyValues {
         let overdue = |at: Instant| at + bound < world.now();
         let unwritten = [Default::default()];
         for (owner, nodes) in clusters {
-            let (member, current) = (world.name(owner), process(world, owner));
+            let member = world.name(owner);
+            let current = process(world, owner);
             let Some(histories) = self.histories.get_mut(member) else {
                 continue;
             };

@@ -76,7 +76,9 @@ impl Ledger {
         name: &str,
         payload: &[u8],
     ) -> Option<usize> {
-        let (world, sender, at) = (seen.world, seen.node, seen.at);
+        let world = seen.world;
+        let sender = seen.node;
+        let at = seen.at;
         let hash = identity(ltime, name, payload);
         let tree_only = world.is_tree_only();
         let equal = self.matching(ltime, hash).next();
@@ -124,7 +126,8 @@ impl Ledger {
         let hash = identity(event.ltime, &event.name, &event.payload);
         // Among equal events, credit one that the node has not delivered yet.
         let best = self.matching(event.ltime, hash).min_by_key(|&id| {
-            let (sent, world) = (&self.events[id], seen.world);
+            let sent = &self.events[id];
+            let world = seen.world;
             (sent.delivered.contains(node), !sent.awaits(world, node))
         });
         let Some(id) = best else {
@@ -168,7 +171,8 @@ impl Ledger {
 
     /// Records a loss report. Returns `false` if the range has events and the node delivered them all.
     pub(crate) fn miss(&mut self, node: usize, times: Range<LamportTime>) -> bool {
-        let (mut covered, mut missed) = (false, false);
+        let mut covered = false;
+        let mut missed = false;
         let from = self.index.range((times.start, 0, 0)..);
         for &(_, _, id) in from.take_while(|entry| entry.0 < times.end) {
             // With gossip, a node cannot always tell whether it lost an event.
@@ -227,7 +231,10 @@ impl Sent {
 
 impl fmt::Display for Sent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, ltime, sender, at) = (&self.name, self.ltime.get(), self.sender, self.at);
+        let name = &self.name;
+        let ltime = self.ltime.get();
+        let sender = self.sender;
+        let at = self.at;
         write!(f, "{name:?} (time {ltime}, from node {sender} at {at:?})")
     }
 }

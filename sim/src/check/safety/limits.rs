@@ -20,13 +20,16 @@ impl Check for Bounds {
     describe!("queues and tables stay within bounds", WAITS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (world, index) = (seen.world, seen.node);
+        let world = seen.world;
+        let index = seen.node;
         let Some(node) = world.node(index) else {
             return Ok(());
         };
-        let (params, members) = (&world.hosts[index].params, node.member_count());
+        let params = &world.hosts[index].params;
+        let members = node.member_count();
         let queued = node.queued_messages().into_iter().fold(0, usize::max);
-        let (score, scores) = (node.health_score(), params.awareness_max as usize);
+        let score = node.health_score();
+        let scores = params.awareness_max as usize;
         let dropped = node.counters().dropped_actions as usize;
         self.inspections += 1;
         self.most_members = self.most_members.max(members as u64);
@@ -64,7 +67,8 @@ impl Check for Packets {
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         let index = seen.node;
         if let (What::Datagram { to, bytes }, Some(node)) = (seen.what, seen.world.node(index)) {
-            let (len, limit) = (bytes.len(), node.params().packet_budget);
+            let len = bytes.len();
+            let limit = node.params().packet_budget;
             self.packets += 1;
             if !(1..=limit).contains(&len) {
                 bail!("node {index} sent {len} bytes to {to}, not 1 to {limit}");
@@ -163,7 +167,8 @@ mod tests {
             ticked,
         };
         let world = &World::builder(0).build();
-        let (at, node) = (Instant::from_nanos(10), 0);
+        let at = Instant::from_nanos(10);
+        let node = 0;
         let seen = Observation {
             at,
             node,

@@ -38,7 +38,8 @@ fn status(member: &Member) -> Status {
 fn apply(list: &mut BTreeMap<Name, Member>, event: &MemberEvent) -> Verdict {
     use Status::*;
 
-    let (name, after) = (event.member.name(), status(&event.member));
+    let name = event.member.name();
+    let after = status(&event.member);
     let before = match event.kind {
         Kind::Reap => list.remove(name),
         _ => list.insert(name.clone(), event.member.clone()),
@@ -78,7 +79,8 @@ impl Check for MemberEvents {
     describe! { "member events match the member list", STARTED | EVENTS | WAITS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (world, index) = (seen.world, seen.node);
+        let world = seen.world;
+        let index = seen.node;
         let (Some(list), Some(node)) = (self.lists.get_mut(index), world.node(index)) else {
             return Ok(());
         };
@@ -123,7 +125,8 @@ impl Check for MemberEvents {
             }
         }
         for ((index, name), &(since, status)) in &self.gone_since {
-            let (host, params) = (&world.hosts[*index], &world.hosts[*index].params);
+            let host = &world.hosts[*index];
+            let params = &world.hosts[*index].params;
             let timeout = match status {
                 Status::Left => params.tombstone_timeout,
                 _ => params.reconnect_timeout,
@@ -186,9 +189,11 @@ mod tests {
     fn a_member_of_the_snapshot_must_be_listed() {
         let world = World::builder(1).nodes(2).build();
         let mut state = serf_core::snapshot::State::new(false);
-        let (name, addr) = (world.name(1).clone(), world.address_of(1));
+        let name = world.name(1).clone();
+        let addr = world.address_of(1);
         state.apply(&serf_core::snapshot::Record::Alive { name, addr });
-        let (params, snapshot) = (&world.params, Some(&state));
+        let params = &world.params;
+        let snapshot = Some(&state);
         let started = What::Started { params, snapshot };
         let verdict = crate::check::tests::show(&mut MemberEvents::default(), &world, 0, started);
         assert_eq!(verdict.unwrap_err(), "node 0 did not restore node-1");

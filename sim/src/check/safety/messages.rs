@@ -32,7 +32,8 @@ impl Check for Messages {
     describe!("acknowledged messages are delivered once", SENT | EVENTS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (world, node) = (seen.world, seen.node);
+        let world = seen.world;
+        let node = seen.node;
         let own_name = || world.name(node).to_string();
         let process = (node, world.hosts[node].starts);
         match seen.what {
@@ -82,7 +83,8 @@ mod tests {
     #[test]
     fn an_early_ack_and_a_second_delivery_fail() {
         let mut world = World::builder(1).nodes(2).joined().build();
-        let (to, payload) = ("node-1", &b"job"[..]);
+        let to = "node-1";
+        let payload = &b"job"[..];
         let id = world.send(0, to, payload).expect("running");
         let message = Event::Message {
             from: world.name(0).clone(),

@@ -27,7 +27,8 @@ impl Check for Metrics {
         let (at_start, count) = &mut self.expected[seen.node];
         match seen.what {
             What::Started { .. } => {
-                (*at_start, *count) = (seen.world.usage(seen.node), Counters::default());
+                *at_start = seen.world.usage(seen.node);
+                *count = Counters::default();
             }
             What::Event(Event::User(_)) => count.user_events += 1,
             What::Event(Event::EventsMissed { .. }) => count.events_missed += 1,
@@ -66,7 +67,8 @@ impl Check for Metrics {
             && world.hosts.iter().all(|host| host.keyring.is_none());
         for (index, node) in world.nodes() {
             let (before, seen) = &self.expected[index];
-            let (counters, usage) = (node.counters(), world.usage(index));
+            let counters = node.counters();
+            let usage = world.usage(index);
             macro_rules! compare {
                 (traffic: $($traffic:ident),*; events: $($event:ident),*) => {[
                     $((stringify!($traffic), counters.$traffic, usage.$traffic - before.$traffic),)*

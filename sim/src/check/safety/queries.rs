@@ -67,7 +67,8 @@ impl Queries {
         from: &Name,
         ack: bool,
     ) -> Verdict {
-        let (world, node) = (seen.world, seen.node);
+        let world = seen.world;
+        let node = seen.node;
         let query = self.sent.get_mut(&(node, key));
         let requested = |it: &&mut Query| it.addresses(from) && (!ack || it.params.request_ack);
         let known = world.index_of(from).is_some() || self.names.contains(from);
@@ -94,7 +95,8 @@ impl Check for Queries {
             What::Started { .. } => drop(self.names.insert(seen.world.name(seen.node).clone())),
             What::Asked { query, name } => {
                 let mut new = Query::default();
-                (new.at, new.name) = (seen.at, name.to_owned());
+                new.at = seen.at;
+                new.name = name.to_owned();
                 self.sent.insert((seen.node, query), new);
                 self.pending.extend(self.within.map(|_| (seen.node, query)));
             }

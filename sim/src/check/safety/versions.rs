@@ -31,7 +31,9 @@ impl Check for Clocks {
         if now != before && !matches!(seen.what, What::Started { .. }) {
             self.advances += 1;
             if let Some(clock) = (0..3).find(|&clock| now[clock] < before[clock]) {
-                let (name, from, to) = (NAMES[clock], before[clock], now[clock]);
+                let name = NAMES[clock];
+                let from = before[clock];
+                let to = now[clock];
                 bail!("the {name} clock of node {index} went from {from} to {to}");
             }
         }
@@ -81,7 +83,8 @@ impl Check for Incarnations {
         let before = self.known.replace(seen.node, index, known);
         self.compared += u64::from(incarnation > 1 || before > 0);
         if incarnation < before && !seen.world.hosts[index].moved {
-            let (node, name) = (seen.node, member.name());
+            let node = seen.node;
+            let name = member.name();
             bail!("node {node} knew {name} at {before} and now at {incarnation}");
         }
         Ok(())
@@ -132,7 +135,9 @@ impl Returns {
         member: &Member,
         (gone, reaped): (u16, u16),
     ) -> Verdict {
-        let (name, incarnation, number) = (member.name(), member.incarnation(), number(member));
+        let name = member.name();
+        let incarnation = member.incarnation();
+        let number = number(member);
         let claimed = grown(&mut self.claimed, index);
         if *claimed < Some(incarnation) {
             if world.hosts[index].starts == 0 {
@@ -161,7 +166,8 @@ impl Check for Returns {
     describe! { "members return only by a newer word of their own", STARTED | EVENTS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let (world, node) = (seen.world, seen.node);
+        let world = seen.world;
+        let node = seen.node;
         if let What::Started { .. } = seen.what {
             *grown(&mut self.claimed, node) = None;
             self.gone.start(node, world.name(node));

@@ -30,7 +30,8 @@ impl Draw {
             }
             1 => fault.pause = Some(Affected { nodes }),
             2 => {
-                let (stops, runs) = (self.span(50, 10_000), self.span(10, 2_000));
+                let stops = self.span(50, 10_000);
+                let runs = self.span(10, 2_000);
                 fault.stutter = Some(Stutter { nodes, stops, runs });
             }
             3 => {
@@ -51,7 +52,8 @@ impl Draw {
             14 if self.nodes > 2 => {
                 let by = self.any();
                 let of = (0..).map(|_| self.any()).find(|&it| it != by).unwrap_or(0);
-                let (by, of) = (by.into(), of.into());
+                let by = by.into();
+                let of = of.into();
                 fault.reuse_address = Some(ReuseAddress { by, of });
             }
             6 | 7 | 14 => fault.partition = Some(self.partition(nodes)),
@@ -59,19 +61,21 @@ impl Draw {
             9 => fault.relocate = Some(Affected { nodes }),
             10 => fault.rename = Some(Affected { nodes }),
             11 => {
-                (fault.leave, fault.lasts) =
-                    (Some(Affected { nodes }), Some(self.span(10_000, 60_000)))
+                fault.leave = Some(Affected { nodes });
+                fault.lasts = Some(self.span(10_000, 60_000));
             }
             12 => fault.block = Some(Affected { nodes }),
             13 => self.forgery(&mut fault, nodes),
             15 => {
                 let back = Back::Snapshot;
-                (fault.crash, fault.lasts) =
-                    (Some(Crash { nodes, back }), Some(self.span(100, 20_000)));
+                fault.crash = Some(Crash { nodes, back });
+                fault.lasts = Some(self.span(100, 20_000));
             }
             _ => {
-                let (by, prune) = (Node(0), self.one_in(2));
-                (fault.force_leave, fault.lasts) = (Some(ForceLeave { by, nodes, prune }), None);
+                let by = Node(0);
+                let prune = self.one_in(2);
+                fault.force_leave = Some(ForceLeave { by, nodes, prune });
+                fault.lasts = None;
             }
         }
         fault
@@ -148,7 +152,8 @@ impl Draw {
         let by = (self.below(self.nodes as u64) as usize).into();
         if self.one_in(2) {
             let time = self.pick(&[None, Some(1 << 33), Some(1 << 62)]);
-            (fault.poison, fault.lasts) = (Some(Poison { by, nodes, time }), None);
+            fault.poison = Some(Poison { by, nodes, time });
+            fault.lasts = None;
         } else {
             fault.slander = Some(Slander {
                 by,

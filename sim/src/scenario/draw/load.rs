@@ -102,7 +102,8 @@ impl Draw {
         count: usize,
         payloads: &[usize],
     ) -> Work {
-        let (nodes, payload) = (self.senders(), self.pick(payloads));
+        let nodes = self.senders();
+        let payload = self.pick(payloads);
         Work {
             event: Some(Event { nodes, payload }),
             ..self.schedule(scenario, every, count)
@@ -135,7 +136,8 @@ impl Draw {
             add(&mut workloads, workload(work)).options.burst = burst;
         }
         if self.one_in(3) {
-            let (every, burst) = (self.span(10, 3_000), self.pick(&[1, 1, 5]));
+            let every = self.span(10, 3_000);
+            let burst = self.pick(&[1, 1, 5]);
             let state = Some(Writes {
                 nodes: self.senders(),
                 keys: self.pick(&[1, 4, 16]),
@@ -147,7 +149,8 @@ impl Draw {
             });
             let work = self.schedule(scenario, every, operations / 3 / burst);
             let options = &mut add(&mut workloads, workload(work)).options;
-            (options.state, options.burst) = (state, Some(burst));
+            options.state = state;
+            options.burst = Some(burst);
         }
         if self.one_in(4) {
             let every = self.span(100, 10_000);
@@ -187,7 +190,8 @@ impl Draw {
             });
             let work = self.schedule(scenario, every, 20);
             let options = &mut add(&mut workloads, workload(work)).options;
-            (options.message, options.burst) = (message, Some(self.pick(&[1, 10])));
+            options.message = message;
+            options.burst = Some(self.pick(&[1, 10]));
         }
         workloads
     }

@@ -47,13 +47,14 @@ impl Draw {
         if self.nodes < 2 || !self.one_in(8) {
             return;
         }
-        let (count, batches) = (self.nodes, 1 + self.below(12));
-        let down = self.span(100, RESTART_MILLIS / batches);
+        let count = self.nodes;
+        let groups = 1 + self.below(12);
+        let down = self.span(100, RESTART_MILLIS / groups);
         let mut restart = Restart::new(Nodes::range(0, self.nodes), down);
-        restart.at_once = Part::Count(count.div_ceil(batches as usize));
+        restart.at_once = Part::Count(count.div_ceil(groups as usize));
         restart.every = self
             .one_in(2)
-            .then_some(Span(Duration::from_millis(RESTART_MILLIS / batches)));
+            .then_some(Span(Duration::from_millis(RESTART_MILLIS / groups)));
         match self.below(5) {
             0 => restart.leave = true,
             1 => restart.back = Back::Empty,
@@ -71,7 +72,8 @@ impl Draw {
         if self.nodes < 2 || !self.one_in(8) {
             return;
         }
-        let (latency, burst) = (self.latency(5, [3_000, 3_000, 500]), self.burst_loss());
+        let latency = self.latency(5, [3_000, 3_000, 500]);
+        let burst = self.burst_loss();
         let links = Links {
             one_way: self.one_in(3),
             latency: Some(latency),
@@ -88,18 +90,21 @@ impl Draw {
             return None;
         }
         let nodes = self.pick(&[true, false]).then(|| self.some());
-        let (first, count) = (scenario.cluster.nodes, 1 + self.below(2) as usize);
+        let first = scenario.cluster.nodes;
+        let count = 1 + self.below(2) as usize;
         let refused = Nodes::range(first, first + count);
         scenario.cluster.nodes += count;
         scenario.cluster.late += count;
-        let (at, duration) = (self.span(0, 60_000), self.span(1_000, 80_000));
+        let at = self.span(0, 60_000);
+        let duration = self.span(1_000, 80_000);
         add(&mut scenario.faults, fault_at(at)).join = Some(Join {
             nodes: refused.clone(),
             replay: self.one_in(2),
             through: None,
         });
         let stop = add(&mut scenario.faults, fault_at(Span(at.0 + duration.0)));
-        let (back, leaves) = (Back::default(), self.one_in(2));
+        let back = Back::default();
+        let leaves = self.one_in(2);
         match refused.clone() {
             nodes if leaves => stop.leave = Some(Affected { nodes }),
             nodes => stop.crash = Some(Crash { nodes, back }),
@@ -140,12 +145,14 @@ impl Draw {
             } else {
                 continue;
             }
-            let (delay, mut schedule) = (self.span(0, 5_000), self.period());
+            let delay = self.span(0, 5_000);
+            let mut schedule = self.period();
             schedule.at = Span(work.from.0 + delay.0);
             faults.push(HostFault { schedule, kind });
         }
         if self.nodes > 1 && self.one_in(6) {
-            let (schedule, mut kind) = (self.period(), HostFaultKind::default());
+            let schedule = self.period();
+            let mut kind = HostFaultKind::default();
             kind.full_disk = Some(Affected { nodes: Nodes::All });
             faults.push(HostFault { schedule, kind });
         }
@@ -159,10 +166,13 @@ impl Draw {
             return None;
         }
         scenario.config.user_event_size_limit = Some(9_216);
-        let (from, every) = (self.span(0, 90_000), seconds(1));
-        let (nodes, payload) = (Nodes::All, 9_000);
+        let from = self.span(0, 90_000);
+        let every = seconds(1);
+        let nodes = Nodes::All;
+        let payload = 9_000;
         let mut load = workload(repeated(every, from, Span(from.0 + every.0)));
-        (load.work.event, load.options.burst) = (Some(Event { nodes, payload }), Some(150));
+        load.work.event = Some(Event { nodes, payload });
+        load.options.burst = Some(150);
         Some(load)
     }
 }

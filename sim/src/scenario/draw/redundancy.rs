@@ -5,7 +5,8 @@ use crate::scenario::{Event, Network, Nodes, Settings, Share, Span, Trial};
 
 impl Draw {
     pub(super) fn reduce_redundancy(mut self, trial: &mut Trial) {
-        let (nodes, config) = (trial.cluster.nodes, &mut trial.scenario.config);
+        let nodes = trial.cluster.nodes;
+        let config = &mut trial.scenario.config;
         config.reconnect_timeout = self.maybe(5, &[seconds(20), seconds(70)]);
         config.tombstone_timeout = self.maybe(5, &[seconds(20), seconds(70)]);
         config.reap_interval = self.maybe(4, &[seconds(1)]);
@@ -40,12 +41,14 @@ impl Draw {
         };
         scenario.network = Network::default();
         scenario.network.loss = Share(self.pick(&[0.01, 0.05]));
-        (scenario.cluster.late, scenario.cluster.joined) = (0, Some(true));
+        scenario.cluster.late = 0;
+        scenario.cluster.joined = Some(true);
         scenario.faults.clear();
         scenario
             .work
             .retain(|it| matches!(it.kind(), "event" | "query" | "tags"));
-        let (nodes, payload) = (Nodes::All, 100);
+        let nodes = Nodes::All;
+        let payload = 100;
         let work = repeated(seconds(2), Span::default(), seconds(40));
         add(&mut scenario.work, work).event = Some(Event { nodes, payload });
         scenario.expect.delivered_to_all_within = Some(seconds(20));
@@ -54,6 +57,7 @@ impl Draw {
         trial.host_faults.clear();
         trial.variants.clear();
         trial.settings.detection_time = None;
-        (trial.admission, trial.region_tags) = (None, false);
+        trial.admission = None;
+        trial.region_tags = false;
     }
 }

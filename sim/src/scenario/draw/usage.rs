@@ -14,7 +14,8 @@ impl Draw {
         if !self.one_in(3) {
             let every = self.span(50, 10_000);
             // These fit in the smallest packet, even with encryption.
-            let (nodes, payload) = (Nodes::All, self.pick(&[0, 10, 100, 350]));
+            let nodes = Nodes::All;
+            let payload = self.pick(&[0, 10, 100, 350]);
             add(&mut work, until(150, every)).event = Some(Event { nodes, payload });
         }
         if self.one_in(3) {
@@ -27,7 +28,9 @@ impl Draw {
         }
         if self.one_in(4) {
             let every = self.span(1_000, 20_000);
-            let (nodes, away, crash) = (self.some(), self.span(12_000, 40_000), self.one_in(2));
+            let nodes = self.some();
+            let away = self.span(12_000, 40_000);
+            let crash = self.one_in(2);
             add(&mut work, until(90, every)).churn = Some(Churn { nodes, away, crash });
         }
         if self.one_in(8) {
@@ -58,14 +61,16 @@ impl Draw {
             return;
         }
         if self.one_in(2) {
-            let (replay, at) = (self.one_in(2), self.span(0, 90_000));
+            let replay = self.one_in(2);
+            let at = self.span(0, 90_000);
             add(faults, fault_at(at)).join = Some(Join {
                 nodes,
                 replay,
                 through: None,
             });
         } else {
-            let (from, every) = (self.span(0, 30_000), self.span(10, 5_000));
+            let from = self.span(0, 30_000);
+            let every = self.span(10, 5_000);
             add(work, repeated(every, from, seconds(90))).join = Some(Affected { nodes });
         }
     }
@@ -91,16 +96,19 @@ impl Draw {
         if !lossless || asked || apart || !scenario.groups.is_empty() || !self.one_in(4) {
             return;
         }
-        let (mut query, within) = (self.query(), Some(seconds(20)));
+        let mut query = self.query();
+        let within = Some(seconds(20));
         scenario.expect.answered_by_all_within = within;
         let mut any = || self.below(scenario.cluster.nodes as u64) as usize;
-        (query.nodes, query.timeout) = (Nodes::these(&[0, any(), any()]), within);
+        query.nodes = Nodes::these(&[0, any(), any()]);
+        query.timeout = within;
         add(&mut scenario.faults, fault_at(Span(settled))).query = Some(query);
     }
 
     /// Installs, uses and removes a key, ten seconds apart. A node that misses a step is locked out.
     pub(super) fn rotation(&mut self) -> [Fault; 3] {
-        let (at, by) = (self.span(5_000, 90_000).0, self.any().into());
+        let at = self.span(5_000, 90_000).0;
+        let by = self.any().into();
         [0, 1, 2].map(|step| Fault {
             rotate: Some(RotateKey {
                 by,

@@ -85,7 +85,8 @@ impl PerNode for Leave {
     const COUNTED: &'static [&'static str] = &[];
 
     fn plan(plan: &mut Plan<'_>, node: usize) {
-        let (away, replay) = (plan.begin(Op::Leave(node)), false);
+        let away = plan.begin(Op::Leave(node));
+        let replay = false;
         plan.finish(away, Op::ComeBack { node, replay });
     }
 }

@@ -193,7 +193,7 @@ faults! {
     "poison" poison: Poison as Poison,
     /// Repeatedly forges dead messages about members, at their current incarnations.
     "slander" slander: Slander as Slander,
-    /// Restarts nodes in batches, optionally with new tags.
+    /// Restarts nodes in groups, optionally with new tags.
     "restart" restart: Restart as Restart,
     /// Changes the links between two sets of nodes.
     "link" link: Links as Links,
@@ -264,11 +264,13 @@ impl Fault {
 
     /// Checks that exactly one kind is set, and that its nodes and values are in range.
     pub(super) fn validate(&self, key: &str, liveness: &Liveness<'_>) -> Result<(), Invalid> {
-        let (scenario, count) = (liveness.scenario, liveness.scenario.cluster.nodes);
+        let scenario = liveness.scenario;
+        let count = liveness.scenario.cluster.nodes;
         let kinds = self.kinds().into_iter();
         let kinds: Vec<_> = kinds.map(|(name, it)| (name, it.is_some())).collect();
         let kind = only_one(key, &kinds)?;
-        let (whole, key) = (key, format!("{key}.{kind}"));
+        let whole = key;
+        let key = format!("{key}.{kind}");
         for (field, node) in self.clone().singles_mut() {
             node.validate(&format!("{key}.{field}"), count)?;
         }

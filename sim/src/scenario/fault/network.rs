@@ -27,7 +27,8 @@ impl Kind for Network {
     }
 
     fn plan(&self, plan: &mut Plan<'_>) {
-        let (base, count) = (plan.base, plan.world.len());
+        let base = plan.base;
+        let count = plan.world.len();
         plan.during(Op::SetLinks(self.link()), Op::SetLinks(base.link()));
         // Regions and the stream chunk size change only if they are given.
         if self.regions.is_some() {

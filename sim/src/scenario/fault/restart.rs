@@ -17,12 +17,12 @@ use crate::scenario::{Invalid, Nodes, Part, Span};
 pub struct Restart {
     /// The affected nodes.
     pub nodes: Nodes,
-    /// The batch size. Default: 1.
+    /// The size of a group. Default: 1.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub at_once: Part,
     /// Each node's downtime.
     pub down: Span,
-    /// The interval between batches, at least `down`. Default: `down`.
+    /// The interval between groups, at least `down`. Default: `down`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every: Option<Span>,
     /// Whether nodes leave gracefully instead of crashing. A node that is still leaving restarts
@@ -118,7 +118,8 @@ impl Kind for Restart {
     }
 
     fn plan(&self, plan: &mut Plan<'_>) {
-        let (mut at, world) = (plan.at, plan.world.len());
+        let mut at = plan.at;
+        let world = plan.world.len();
         let at_once = self.at_once.of(world).max(1);
         for some in plan.pick(&self.nodes).chunks(at_once) {
             for &node in some {

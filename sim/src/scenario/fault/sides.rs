@@ -13,7 +13,8 @@ pub(super) struct Sides<'a> {
 impl Sides<'_> {
     /// Rejects empty or overlapping sides.
     pub(super) fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
-        let (side, count) = (self.side, case.count());
+        let side = self.side;
+        let count = case.count();
         let Some(other) = self.other else {
             return match side.len(count) < count {
                 true => Ok(()),
@@ -39,7 +40,8 @@ impl Sides<'_> {
 
     /// Selects the nodes of both sides. A random selection excludes the other side.
     pub(super) fn pick(&self, plan: &mut Plan<'_>) -> (Vec<usize>, Vec<usize>) {
-        let (side, count) = (self.side, plan.world.len());
+        let side = self.side;
+        let count = plan.world.len();
         let Some(other) = self.other else {
             let side = plan.pick(side);
             let others = (0..count).filter(|node| side.binary_search(node).is_err());

@@ -48,7 +48,8 @@ impl Kind for Slander {
     }
 
     fn plan(&self, plan: &mut Plan<'_>) {
-        let (recipients, about) = (plan.pick(&self.nodes), plan.pick(&self.about));
+        let recipients = plan.pick(&self.nodes);
+        let about = plan.pick(&self.about);
         let forgery = match self.suspect {
             true => Forgery::Suspect,
             false => Forgery::Dead,
@@ -56,14 +57,13 @@ impl Kind for Slander {
         let Some(by) = plan.index(self.by) else {
             return;
         };
-        let (mut at, until) = (plan.at, plan.end.unwrap_or(plan.at));
+        let mut at = plan.at;
+        let until = plan.end.unwrap_or(plan.at);
         let mut nth = 0;
         while at < until && !recipients.is_empty() && !about.is_empty() {
             // Cycle through all pairs of recipient and subject.
-            let (to, subject) = (
-                recipients[nth % recipients.len()],
-                about[(nth / recipients.len()) % about.len()],
-            );
+            let to = recipients[nth % recipients.len()];
+            let subject = about[(nth / recipients.len()) % about.len()];
             let forgery = forgery(subject);
             plan.world.schedule(at, Op::Forge { by, to, forgery });
             at += self.every.0;

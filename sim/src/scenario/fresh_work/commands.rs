@@ -32,7 +32,8 @@ const KEY_ATTEMPTS: usize = 5;
 impl FreshWork<'_> {
     /// Requires that a node of a small cluster probes each peer, which tells it the peer's coordinate.
     pub(super) fn probes(&mut self) -> Step {
-        let (node, size) = (self.any_node(), self.world.len() as u32);
+        let node = self.any_node();
+        let size = self.world.len() as u32;
         let keeps_all = self.world.params.coordinates && self.world.params.max_coordinates >= size;
         if size > SMALL_CLUSTER || !keeps_all || !self.world.is_tree_only() {
             return Ok(());
@@ -61,7 +62,8 @@ impl FreshWork<'_> {
         let mut due = self.nodes.clone();
         due.retain(|it| self.world.hosts[*it].starts == 1 || clock(it) <= earliest);
         for nth in 0..count {
-            let (name, payload) = (format!("fresh-{nth}"), vec![b'x'; size]);
+            let name = format!("fresh-{nth}");
+            let payload = vec![b'x'; size];
             let _ = self.world.user_event(senders[nth % 2], &name, &payload);
         }
         // Gossip with so few retransmissions is not meant to reach every node.
@@ -95,9 +97,11 @@ impl FreshWork<'_> {
 
     /// Changes tags, a node's keys and the cluster's keys, and sends a direct message.
     pub(super) fn updates(&mut self) -> Step {
-        let (node, peer) = (self.any_node(), self.any_node());
+        let node = self.any_node();
+        let peer = self.any_node();
         let size = self.pick(&[1, 200, 2_000]);
-        let (name, value) = (self.world.name(node).clone(), "x".repeat(size));
+        let name = self.world.name(node).clone();
+        let value = "x".repeat(size);
         self.add_tag(node, "fresh");
         for scope in [StateScope::Local, StateScope::Cluster] {
             let batch = StateWrites::new().set("fresh", &value);
@@ -125,8 +129,9 @@ impl FreshWork<'_> {
     pub(super) fn filtered_query(&mut self) -> Step {
         let handled =
             |world: &World| -> u64 { world.nodes().map(|it| it.1.counters().queries).sum() };
-        let (node, before, mut params) =
-            (self.any_node(), handled(self.world), QueryParams::default());
+        let node = self.any_node();
+        let before = handled(self.world);
+        let mut params = QueryParams::default();
         params
             .filter_tags
             .insert("fresh".to_owned(), "^t.g$".to_owned());
@@ -204,7 +209,8 @@ impl FreshWork<'_> {
         if self.nodes.len() > 10 || self.world.params.event_buffer < Config::lan().event_buffer {
             return Ok(());
         }
-        let (before, mut sent) = (self.delivered(other), 0);
+        let before = self.delivered(other);
+        let mut sent = 0;
         while !is_congested(self.world) && sent * size < FLOOD_BYTES {
             let _ = self.world.user_event(sender, "flood", &vec![b'x'; size]);
             sent += 1;
@@ -222,7 +228,8 @@ impl FreshWork<'_> {
         if !self.has_requests() {
             return Ok(());
         }
-        let (node, peer) = (self.any_node(), self.any_node());
+        let node = self.any_node();
+        let peer = self.any_node();
         let payload = vec![b'x'; self.pick(&[0, 200, 20_000])];
         let reply = is_handled.then(|| self.pick(&[&payload[..], b"done"]));
         let (command, request) = self.send_request(node, peer, &payload, self.limit)?;
@@ -289,7 +296,8 @@ impl FreshWork<'_> {
         let peer = self.nodes[usize::from(self.nodes[0] == node)];
         self.world.crash(node);
         let list = self.submit(peer, |it| it.key_operation(peer, &KeyOperation::List))?;
-        let (outcome, name) = (self.outcome(list)?, self.world.name(node));
+        let outcome = self.outcome(list)?;
+        let name = self.world.name(node);
         let is_named = matches!(outcome, Outcome::Keys(it) if it.silent.contains(name));
         self.require("a key report names a silent member", is_named)?;
         self.world.hosts[node].keyring = self.pick(&[false, true]).then(|| Keyring::new(old));

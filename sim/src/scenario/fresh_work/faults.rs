@@ -18,7 +18,8 @@ impl FreshWork<'_> {
         let stop = self.pick::<fn(usize) -> Op>(&[Op::Crash, Op::PowerOff, Op::Leave]);
         let name = self.world.name(victim).clone();
         self.nodes.retain(|&it| it != victim);
-        let (node, prune) = (self.any_node(), self.pick(&[false, true]));
+        let node = self.any_node();
+        let prune = self.pick(&[false, true]);
         let leaves = matches!(stop(victim), Op::Leave(_));
         let open_query = leaves.then(|| self.unanswered_query(victim)).flatten();
         self.world.apply(stop(victim));
@@ -50,7 +51,8 @@ impl FreshWork<'_> {
 
     /// Requires that a process whose host refuses connections fails after `refusal_timeout`.
     fn quick_verdict(&mut self, victim: usize) -> Step {
-        let (params, name) = (&self.world.params, self.world.name(victim).clone());
+        let params = &self.world.params;
+        let name = self.world.name(victim).clone();
         let has_helpers = self.nodes.len() > 2 && params.indirect_checks > 1 && !self.is_too_far();
         if self.world.hosts[victim].off || !params.stream_ping || !has_helpers {
             return Ok(());
@@ -170,7 +172,8 @@ impl FreshWork<'_> {
 
     /// Starts a stopped node without state, at its old address or a new one.
     pub(super) fn newcomer(&mut self, node: usize) -> Step {
-        let (seed, replay) = (self.any_node(), self.pick(&[false, true]));
+        let seed = self.any_node();
+        let replay = self.pick(&[false, true]);
         let has_left = self.world.state(node) == State::Left;
         let disk = self.world.hosts[node].disk.as_mut().filter(|it| !it.full);
         let remembers = disk.is_some_and(|it| has_left && !it.open().alive().is_empty());

@@ -19,7 +19,8 @@ impl FreshWork<'_> {
         }
         let count = |node: &Node| node.counters().probes_saved_by_helpers;
         let saved = |world: &World| [one, other].map(|it| world.node(it).map(count));
-        let (before, cut) = (saved(self.world), Cut::between([one], [other]));
+        let before = saved(self.world);
+        let cut = Cut::between([one], [other]);
         let cut = self.world.cut(cut);
         let limit = self.limit + self.world.params.probe_interval * 2 * self.nodes.len() as u32;
         let is_saved = |world: &World| saved(world) != before;
@@ -73,7 +74,8 @@ impl FreshWork<'_> {
     /// Cuts a node off, briefly or for long, while both sides change. No seed helps it to return.
     pub(super) fn isolation(&mut self) -> Step {
         let (node, peer) = self.two_nodes();
-        let (name, absence) = (self.world.name(node).clone(), self.limit);
+        let name = self.world.name(node).clone();
+        let absence = self.limit;
         // Once the sides have reaped each other, only the address of a join connects them.
         let reaps = self.world.params.reconnect_timeout < 4 * absence;
         if reaps {
@@ -111,7 +113,8 @@ impl FreshWork<'_> {
 
     /// Freezes a node that has just begun to suspect a peer, for longer than any suspicion.
     pub(super) fn stall(&mut self) -> Step {
-        let (node, params) = (self.any_node(), self.world.params.clone());
+        let node = self.any_node();
+        let params = self.world.params.clone();
         // The suspicion must outlast the next interval, and the members the stall.
         if params.suspicion_mult < 3 || params.reconnect_timeout < 4 * self.limit {
             return Ok(());
@@ -133,7 +136,9 @@ impl FreshWork<'_> {
     /// failed, or afterwards and along with its name.
     pub(super) fn foreign_successor(&mut self) -> Step {
         // Unlike the other nodes, these have never been a seed, which is trusted.
-        let (seed, node, foreigner) = (self.any_node(), self.world.add(), self.world.add());
+        let seed = self.any_node();
+        let node = self.world.add();
+        let foreigner = self.world.add();
         for new in [node, foreigner] {
             self.world.hosts[new].keyring = self.world.node(seed).and_then(Node::keyring).cloned();
         }
@@ -142,7 +147,8 @@ impl FreshWork<'_> {
         self.world.run_until_converged(self.limit)?;
         self.world.crash(node);
         // An ack does not name its receiver, so the member's last probe has to end first.
-        let (mut cut, mut pause) = (None, self.world.params.probe_interval);
+        let mut cut = None;
+        let mut pause = self.world.params.probe_interval;
         if self.pick(&[false, true]) {
             self.world.rename(node);
         } else {
