@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::congestion::Flight;
+use super::congestion::{Flight, TIMEOUT_MARGIN};
 use super::link::{Item, LIFETIME_PROBES, Link};
 use super::ring::Sector;
 use crate::context::Cx;
@@ -97,9 +97,12 @@ impl Links {
         }
     }
 
+    /// Learns from a probe. One late ack is more likely a pause than a distant peer, so the estimate
+    /// rises in steps.
     pub(super) fn on_probe(&mut self, round_trip: Duration) {
-        let decayed = self.expected_round_trip - self.expected_round_trip / 16;
-        self.expected_round_trip = round_trip.max(decayed);
+        let before = self.expected_round_trip;
+        let decayed = before - before / 16;
+        self.expected_round_trip = round_trip.clamp(decayed, before * 2 + TIMEOUT_MARGIN);
     }
 
     /// Queues an item for a peer, or counts a drop.

@@ -278,3 +278,22 @@ fn a_link_that_fell_silent_takes_a_burst_once_its_peer_has_sent_an_update() {
         assert_eq!(drops(&world), before, "seed {seed}");
     }
 }
+
+/// The late acks of its probes must not pass for the round-trip time of new links.
+#[test]
+fn the_pauses_of_one_member_do_not_delay_the_bypass_of_another() {
+    let text = "lasts = '2m'
+        cluster = { nodes = 40, joined = true }
+        work = [{ from = '41s', until = '42s', every = '25ms', event.payload = 10 }]
+        fault = [
+            { for = '40s', stutter = { nodes = 8, stops = '900ms', runs = '50ms' } },
+            { at = '41s', power_off.nodes = 20 },
+        ]";
+    let trial = Trial::parse(text).unwrap();
+    for seed in 0..4 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+        let slowest = report.delivered_after.iter().copied().reduce(f64::max);
+        assert!(slowest.is_some_and(|it| it < 0.2), "{slowest:?} s");
+    }
+}
