@@ -66,7 +66,9 @@ pub(crate) fn of_cluster(
     omitted.extend(cluster.release_omissions(setup));
     omitted.extend(cluster.latency_omissions(setup));
     if members.len() > 1 {
-        omitted.push("The settings and seeds of the other members: all have the same".to_owned());
+        omitted.push(
+            "The settings and seeds of the other members: they get those of this agent".to_owned(),
+        );
     }
     omitted.extend(setup.omissions());
     let file = File {
