@@ -94,9 +94,11 @@ impl Check for Queries {
         match seen.what {
             What::Started { .. } => drop(self.names.insert(seen.world.name(seen.node).clone())),
             What::Asked { query, name } => {
-                let mut new = Query::default();
-                new.at = seen.at;
-                new.name = name.to_owned();
+                let new = Query {
+                    at: seen.at,
+                    name: name.to_owned(),
+                    ..Query::default()
+                };
                 self.sent.insert((seen.node, query), new);
                 self.pending.extend(self.within.map(|_| (seen.node, query)));
             }

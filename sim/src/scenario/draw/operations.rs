@@ -152,8 +152,10 @@ impl Draw {
         }
         if self.nodes > 1 && self.one_in(6) {
             let schedule = self.period();
-            let mut kind = HostFaultKind::default();
-            kind.full_disk = Some(Affected { nodes: Nodes::All });
+            let kind = HostFaultKind {
+                full_disk: Some(Affected { nodes: Nodes::All }),
+                ..HostFaultKind::default()
+            };
             faults.push(HostFault { schedule, kind });
         }
         faults
