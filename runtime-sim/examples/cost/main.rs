@@ -6,7 +6,7 @@
 //!
 //! | Case | Runs |
 //! |---|---|
-//! | `faults` | a minute of random faults and a minute without, here and on turmoil, for three seeds |
+//! | `faults` | a minute of random faults and a minute without, for three seeds: here, as plain messages without a service, and on turmoil |
 //! | `partition` | a minute, in which a tenth of the nodes are cut off for 20 s |
 //! | `halves` | the same with half of the nodes |
 //! | `idle` | a minute without writes, and the same without a service |
@@ -40,19 +40,21 @@ fn main() -> Result {
         let fault = format!("fault = [{{ at = '10s', for = '20s', partition.side = '{side}' }}]");
         let scenario = Trial::parse(&(minute.clone() + &fault))?;
         measure("cache", || simulate(&scenario, 1, load))?;
-        measure("world alone", || run_bare(&scenario))
+        measure("world alone", || run_bare(&scenario, 1))
     };
     match &**case {
         "faults" => (0..3).try_for_each(|seed| {
             let scenario = random_faults(seed, nodes, MINUTE);
             measure("simulator", || simulate(&scenario, seed, load))?;
+            let messages = with_messages(&scenario, nodes)?;
+            measure("messages alone", || run_bare(&messages, seed))?;
             measure("turmoil", || run_on_turmoil(seed, nodes, load))
         }),
         "partition" => partition("10%"),
         "halves" => partition("50%"),
         "idle" => {
             let scenario = Trial::parse(&minute)?;
-            measure("world alone", || run_bare(&scenario))?;
+            measure("world alone", || run_bare(&scenario, 1))?;
             measure("cache", || simulate(&scenario, 1, Load::Idle))
         }
         _ => Err(format!("unknown case '{case}'").into()),
@@ -67,8 +69,15 @@ fn measure(what: &str, run: impl FnOnce() -> Result) -> Result {
     Ok(())
 }
 
-fn run_bare(scenario: &Trial) -> Result {
-    match scenario.run(1).failure {
+/// Adds the protocol's share of the cache's load: two direct messages per node and second.
+fn with_messages(scenario: &Trial, nodes: usize) -> Result<Trial> {
+    let every = 500_000 / nodes;
+    let work = format!("[[work]]\nevery = '{every}us'\nuntil = '2m'\nmessage.payload = 13");
+    Ok(Trial::parse(&format!("{}\n{work}", scenario.to_toml()))?)
+}
+
+fn run_bare(scenario: &Trial, seed: u64) -> Result {
+    match scenario.run(seed).failure {
         Some(wrong) => Err(wrong.found.into()),
         None => Ok(()),
     }
