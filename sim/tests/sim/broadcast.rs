@@ -198,6 +198,16 @@ fn invalid_workloads_are_refused_by_key() {
     }
 }
 
+/// No node could notice the damage, and would rightly deliver an event that was never sent.
+#[test]
+fn random_scenarios_flip_no_bits_in_a_format_without_checksums() {
+    for seed in 53_002_800..53_003_000 {
+        let text = Trial::draw(seed, None).to_toml();
+        let lacks_checksums = text.contains("gossip_protocol = ");
+        assert!(!(lacks_checksums && text.contains("flip = ")), "{text}");
+    }
+}
+
 #[test]
 fn random_scenarios_cover_the_workloads_and_survive_a_round_trip() {
     let mut all = String::new();

@@ -36,6 +36,7 @@ impl Trial {
             Draw::thin_out(&mut scenario);
         }
         scale.nodes = draw.nodes;
+        scale.flips = base.flips;
         scale.outage(&mut scenario);
         scale.root_fault(&mut scenario);
         draw.events(&mut scenario);
