@@ -159,6 +159,12 @@ impl Members {
         self.refute(alive.incarnation, None, cx)
     }
 
+    /// Notes that a member has answered a probe at its address, so it has not moved.
+    #[inline]
+    pub(crate) fn on_probe_answered(&mut self, slot: Slot) {
+        self.table.dismiss_claim(slot);
+    }
+
     /// Announces this node with an incarnation above `claimed`.
     pub(super) fn refute(&mut self, claimed: u32, accuser: Option<Name>, cx: &mut Cx) -> Change {
         let known = self.table.get(cx.me).map_or(0, |own| own.incarnation);

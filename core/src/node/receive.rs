@@ -322,6 +322,7 @@ impl Node {
         let checksums = self.repair.received.take();
         match self.detector.on_ack(ack.seq, &mut self.cx) {
             Acked::Direct { slot, sent } => {
+                self.members.on_probe_answered(slot);
                 let coordinates = &mut self.coordinates;
                 let cx = &mut self.cx;
                 let is_idle = coordinates.on_ack(slot, sent, wire, ack.payload, cx);

@@ -61,6 +61,11 @@ fn add<T>(list: &mut Vec<T>, entry: T) -> &mut T {
     list.last_mut().expect("just pushed")
 }
 
+/// Returns `true` if all packets of a group have a checksum.
+fn has_checksums(group: &Group) -> bool {
+    group.wires != Some(Speaks::Memberlist)
+}
+
 fn seconds(count: u64) -> Span {
     Span(Duration::from_secs(count))
 }
@@ -275,7 +280,7 @@ impl Draw {
                 group.gossip_protocol = Some(self.pick(&[2, 3, 4]));
             }
         }
-        self.flips = group.wires != Some(Speaks::Memberlist);
+        self.flips = has_checksums(&group);
         vec![group]
     }
 

@@ -129,6 +129,22 @@ fn pauses_of_up_to_three_seconds_cost_next_to_no_traffic() {
     assert!(noisy < 1.05 * idle, "{noisy} B/s, and {idle} B/s without");
 }
 
+/// The claim suggests a move only until the member answers at its old address.
+#[test]
+fn a_short_pause_stays_local_after_a_namesake_has_come_and_gone() {
+    let text = "lasts = '7m'
+        cluster = { nodes = 41, late = 1, joined = true }
+        fault = [
+            { at = '1s', namesake = { nodes = 40, of = 7, through = 3 } },
+            { at = '100s', for = '5m', stutter = { nodes = 7, stops = '2s', runs = '1100ms' } },
+        ]";
+    let trial = Trial::parse(text).unwrap();
+    let (report, world) = trial.run_observed(0, Vec::new(), &mut |_| true);
+    assert!(report.held(), "{report}");
+    let suspicions = |node| world.node(node).unwrap().counters().suspicions;
+    assert_eq!((0..40).map(suspicions).sum::<u64>(), 0);
+}
+
 /// A member that refuses connections fails early only if no other is in trouble, so none of those may be withheld.
 #[test]
 fn a_zone_behind_a_rejecting_firewall_does_not_look_like_one_crash() {

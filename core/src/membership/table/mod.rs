@@ -262,10 +262,18 @@ impl Table {
         self.pages.write(slot, record, pool);
     }
 
-    /// Notes that another address claims the name of a member, until the member's status changes.
+    /// Notes that another address claims the name of a member.
     pub(crate) fn claim(&mut self, slot: Slot) {
         if self.get(slot).is_some_and(|it| !it.is_claimed()) {
             self.update(slot, Record::claim);
+        }
+    }
+
+    /// Forgets a claim to the name of a member.
+    #[inline]
+    pub(crate) fn dismiss_claim(&mut self, slot: Slot) {
+        if self.get(slot).is_some_and(Record::is_claimed) {
+            self.update(slot, Record::dismiss_claim);
         }
     }
 

@@ -46,7 +46,7 @@ const _: () = assert!(
 );
 
 const STATE_MASK: u32 = 0b11;
-/// Set if another address has claimed its name since its status last changed.
+/// Set if another address has claimed its name since it last answered a probe or changed its status.
 const CLAIMED: u32 = 0b100;
 
 impl Record {
@@ -73,13 +73,17 @@ impl Record {
         }
     }
 
-    /// True if another address has claimed its name since its status last changed.
+    /// True if another address has claimed its name since it last answered a probe or changed its status.
     pub(crate) const fn is_claimed(&self) -> bool {
         self.packed & CLAIMED != 0
     }
 
     pub(super) fn claim(&mut self) {
         self.packed |= CLAIMED;
+    }
+
+    pub(super) fn dismiss_claim(&mut self) {
+        self.packed &= !CLAIMED;
     }
 
     /// Returns the status that operators see. A dead member has left if it has a leave intent, and

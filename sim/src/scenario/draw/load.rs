@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Draw, add, repeated, workload};
+use super::{Draw, add, has_checksums, repeated, workload};
 use crate::scenario::workload::{Message, Writes};
 use crate::scenario::{
     Affected, Event, Nodes, Profile, Query, Scenario, Span, Trial, Work, Workload, effect,
@@ -36,7 +36,7 @@ impl Trial {
             Draw::thin_out(&mut scenario);
         }
         scale.nodes = draw.nodes;
-        scale.flips = base.flips;
+        scale.flips = scenario.groups.iter().all(has_checksums);
         scale.outage(&mut scenario);
         scale.root_fault(&mut scenario);
         draw.events(&mut scenario);
