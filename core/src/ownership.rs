@@ -49,7 +49,12 @@ impl Node {
     /// Returns the first `n` [owners](crate::owners) of a key, or all live members if there are fewer.
     #[must_use]
     pub fn owners(&self, key: impl AsRef<[u8]>, n: usize) -> Vec<Member> {
-        owners(self.members(), key.as_ref()).take(n).collect()
+        self.rank(key.as_ref(), n)
+    }
+
+    /// This is not generic, so that it is optimised even if the caller's crate is not, as in its tests.
+    fn rank(&self, key: &[u8], n: usize) -> Vec<Member> {
+        owners(self.members(), key).take(n).collect()
     }
 }
 

@@ -97,8 +97,13 @@ impl View {
         n: usize,
         mut eligible: impl FnMut(&Member) -> bool,
     ) -> Vec<Member> {
+        self.rank(key.as_ref(), n, &mut eligible)
+    }
+
+    /// This is not generic, so that it is optimised even if the caller's crate is not, as in its tests.
+    fn rank(&self, key: &[u8], n: usize, eligible: &mut dyn FnMut(&Member) -> bool) -> Vec<Member> {
         let members = self.0.get();
-        let ranked = serf_core::owners(members.iter(), key.as_ref());
+        let ranked = serf_core::owners(members.iter(), key);
         ranked.filter(|it| eligible(it)).take(n).cloned().collect()
     }
 }
