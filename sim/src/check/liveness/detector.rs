@@ -66,9 +66,10 @@ impl Suspicions {
         let limit = |params: &Params| timeout(params, size, 0) + 3 * params.probe_timeout;
         let mut longest = limit(params);
         if has_batches && is_lone {
-            // The nodes that time the suspicion may have other settings than this one.
-            let limits = world.hosts.iter().map(|it| limit(&it.params));
-            longest = limits.fold(longest, Duration::max);
+            // Other nodes may time the suspicion. A minority with a longer timeout must not delay it.
+            let mut limits = Vec::from_iter(world.hosts.iter().map(|it| limit(&it.params)));
+            limits.sort_unstable();
+            longest = longest.max(limits[limits.len() / 2]);
         }
         let lasted = host.clock.local(seen.at).since(began);
         self.judged += 1;
