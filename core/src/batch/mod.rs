@@ -96,10 +96,21 @@ impl Batcher {
         self.roots.on_arrival(id, slot, cx);
     }
 
+    /// Lets this node's next report wait until a peer's report of the same update can have come back.
+    pub(crate) fn await_peer(&mut self, cx: &Cx) {
+        self.reporter.unsent.hold(cx);
+    }
+
+    /// Returns `true` if this node has updates that have not come back in a batch.
+    #[inline]
+    pub(crate) fn is_reporting(&self) -> bool {
+        !self.reporter.is_idle()
+    }
+
     /// Handles an update in a batch, after it was applied. It acknowledges this node's report of it.
     #[inline]
     pub(crate) fn on_batched(&mut self, slot: Slot, update: &Update<'_>, members: &Members) {
-        if !self.reporter.is_idle()
+        if self.is_reporting()
             && let Some(record) = members.get(slot)
         {
             self.reporter.acknowledge(slot, update, record);

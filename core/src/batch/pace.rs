@@ -38,6 +38,12 @@ impl Pace {
         self.watch(cx);
     }
 
+    /// Begins a pause that lasts as long as a busy peer and a busy root together hold an update.
+    pub(super) fn hold(&mut self, cx: &Cx) {
+        self.last_sent = cx.now;
+        self.paused_until = cx.now + cx.params.gossip_interval * 2;
+    }
+
     /// Schedules the timer for the end of the pause.
     pub(super) fn watch(&self, cx: &mut Cx) {
         let at = self.paused_until.max(cx.now);

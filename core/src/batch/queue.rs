@@ -50,6 +50,12 @@ impl Changes {
         ..Self::NONE
     };
 
+    /// A join intent, with the announcement that the root may not have yet.
+    pub(crate) const JOIN: Self = Self {
+        intent: true,
+        ..Self::PROFILE
+    };
+
     pub(crate) const INTENT: Self = Self {
         intent: true,
         ..Self::NONE

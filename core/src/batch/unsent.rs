@@ -21,6 +21,11 @@ impl Unsent {
         self.pace.on_queued(self.queue.len(), changes.is_urgent, cx);
     }
 
+    /// See [`Pace::hold`].
+    pub(super) fn hold(&mut self, cx: &Cx) {
+        self.pace.hold(cx);
+    }
+
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.queue.is_empty()

@@ -287,10 +287,9 @@ impl Node {
         let intent = Intent::join(self.member_clock.tick());
         self.members.set_own_intent(intent, &mut self.cx);
         match self.uses_batches() {
-            // With the announcement, which the root may not have yet.
             true => self
                 .batcher
-                .push(self.cx.me, Changes::PROFILE, Source::Local, &mut self.cx),
+                .push(self.cx.me, Changes::JOIN, Source::Local, &mut self.cx),
             false => self.queue_intent(self.cx.name.clone(), intent, false),
         }
     }

@@ -80,6 +80,7 @@ impl Node {
             true => Source::Cluster,
             false => Source::Local,
         };
+        let incarnation = self.own_record().incarnation;
         let compatible = match wire {
             Wire::Native => {
                 let count = |node: &mut Self, _| node.cx.counters.dropped_malformed += 1;
@@ -101,6 +102,10 @@ impl Node {
         if enters_large_cluster && self.uses_batches() {
             // The first members were queued for gossip, while this node's cluster was still small.
             self.gossip.clear_updates();
+            // Unless this node had to refute, the peer reports it too, and may choose another root.
+            if self.own_record().incarnation == incarnation {
+                self.batcher.await_peer(&self.cx);
+            }
             self.batcher
                 .push(self.cx.me, Changes::PROFILE, Source::Local, &mut self.cx);
         }

@@ -87,6 +87,19 @@ pub(super) fn stop_probes(cluster: &mut Cluster) {
     }
 }
 
+/// Lets a node that has reported before take `member` for one that has just become live.
+pub(super) fn see_arrive(cluster: &mut Cluster, reporter: usize, member: usize) {
+    refute(cluster, reporter, SECOND);
+    let Node {
+        batcher,
+        members,
+        cx,
+        ..
+    } = &mut cluster.nodes[reporter];
+    let slot = members.table().find((&name(member)).into()).unwrap();
+    batcher.on_arrival(members.get(slot).unwrap().profile.id, slot, cx);
+}
+
 fn batches_through(root: usize) -> Dissemination {
     Dissemination::Batches { root: name(root) }
 }
@@ -193,15 +206,7 @@ fn a_member_that_has_just_become_live_is_not_the_root_yet() {
     let mut cluster = cluster();
     let roots = roots(&cluster);
     let reporter = roots[50];
-    refute(&mut cluster, reporter, SECOND);
-    let Node {
-        batcher,
-        members,
-        cx,
-        ..
-    } = &mut cluster.nodes[reporter];
-    let slot = members.table().find((&name(roots[0])).into()).unwrap();
-    batcher.on_arrival(members.get(slot).unwrap().profile.id, slot, cx);
+    see_arrive(&mut cluster, reporter, roots[0]);
     for root in [roots[1], roots[0]] {
         cluster.run(6 * SECOND);
         assert_eq!(

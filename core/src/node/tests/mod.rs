@@ -2,6 +2,7 @@
 
 mod admission;
 mod answers;
+mod arrivals;
 mod batches;
 mod broadcast;
 mod checkpoints;
