@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::intent::Intent;
 use crate::name::RawName;
 pub use crate::name::{InvalidName, Name};
-use crate::tags::Tags;
+use crate::tags::{FORGET_AFTER, Tags};
 use crate::wire::native::Announcement;
 use crate::wire::{BATCHES, EXTENSIONS, TREE, Wire, advertises, run_id, understands_native};
 use description::Description;
@@ -46,8 +46,12 @@ pub struct Profile {
     pub(crate) tree: bool,
     /// True if it supports batches, requests, and direct messages on links.
     pub(crate) batches: bool,
+    /// True if it has the tag [`FORGET_AFTER`].
+    pub(crate) has_own_timeout: bool,
     /// The hash of its name.
     pub(crate) id: u64,
+    /// The hash of its name and address, which is its part of the view digest.
+    pub(crate) view_share: u64,
     /// Its position on the ring.
     pub(crate) position: u64,
     /// A 13-bit hash of its metadata, for repair. A restart can change tags without a new incarnation.
@@ -58,6 +62,7 @@ pub struct Profile {
 
 impl Profile {
     pub(crate) fn new(name: Name, addr: SocketAddr, versions: Versions, meta: &[u8]) -> Self {
+        let id = name_hash((&name).into());
         Self {
             announced: Announcement::new((&name).into(), addr, versions, meta),
             native: understands_native(meta),
@@ -66,7 +71,9 @@ impl Profile {
             batches: understands_native(meta)
                 && advertises(meta, TREE)
                 && advertises(meta, BATCHES),
-            id: name_hash((&name).into()),
+            has_own_timeout: crate::tags::find(meta, FORGET_AFTER).is_some(),
+            id,
+            view_share: view_share(id, addr),
             position: ring_position(addr, meta),
             meta_hash: (xxh3_64(meta) >> 51) as u16,
             name,
@@ -228,6 +235,16 @@ impl Member {
 /// Returns the hash that identifies a member in hops and in repair. It is part of the wire format.
 pub(crate) fn name_hash(name: RawName<'_>) -> u64 {
     xxh3_64(name.as_bytes())
+}
+
+/// Hashes a member's id and address. Unlike `Hash`, this gives the same result on every platform,
+/// so that any two nodes can compare their views.
+fn view_share(id: u64, addr: SocketAddr) -> u64 {
+    let ip = match addr.ip() {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+        IpAddr::V6(ip) => ip,
+    };
+    xxh3_64_with_seed(&ip.octets(), id ^ u64::from(addr.port()))
 }
 
 /// A member's index in the table. It is stable while the member is known, and reused afterwards.

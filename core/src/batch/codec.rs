@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::intent::Intent;
 use crate::member::Profile;
 use crate::message::{Alive, RawName};
+use crate::wire::native::take_alive;
 
 const LENGTH_BITS: u32 = 9;
 
@@ -91,19 +92,37 @@ impl<'a> Encoder<'a> {
 /// Returns `None` at the end, and leaves malformed input in `bytes`.
 #[inline]
 pub(crate) fn decode<'a>(bytes: &mut &'a [u8], name: &mut Vec<u8>) -> Option<Update<'a>> {
-    let (header, input) = postcard::take_from_bytes::<usize>(bytes).ok()?;
+    let (header, input) = match **bytes {
+        [header @ 0..0x80, ref input @ ..] => (header.into(), input),
+        _ => postcard::take_from_bytes::<usize>(bytes).ok()?,
+    };
     let (rest, input) = input.split_at_checked(header % (1 << LENGTH_BITS))?;
     let shared = (name.len() ^ header >> LENGTH_BITS).checked_sub(rest.len())?;
     let shared = u8::try_from(shared).ok()?;
     let rest = RawName::new(rest);
-    let (update, input) = postcard::take_from_bytes(input).ok()?;
+    let (update, input) = take_update(input)?;
     *bytes = input;
     Suffix { shared, rest }.apply_to(name);
     Some(update)
 }
 
+/// Reads an update. Those that come by the thousand are read by hand, without serde's layers.
+#[inline]
+fn take_update(input: &[u8]) -> Option<(Update<'_>, &[u8])> {
+    Some(match *input {
+        [0, ref rest @ ..] => take_alive(rest).map(|(it, rest)| (Update::Alive(it), rest))?,
+        [1, nth @ 0..0x80, a, b, ref rest @ ..] => (Update::Refutation(nth.into(), [a, b]), rest),
+        [3, nth @ 0..0x80, a, b, ref rest @ ..] => (Update::Dead(nth.into(), [a, b]), rest),
+        [5, nth @ 0..0x80, ref rest @ ..] => (Update::Notice(nth.into()), rest),
+        [7, nth @ 0..0x80, ref rest @ ..] => (Update::SuspectOfRoot(nth.into()), rest),
+        _ => postcard::take_from_bytes(input).ok()?,
+    })
+}
+
 #[cfg(test)]
 mod tests {
+    use core::net::{IpAddr, SocketAddr};
+
     use proptest::prelude::*;
 
     use super::*;
@@ -122,6 +141,30 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn an_update_is_read_as_serde_reads_it(kind in 0..9_u8, fields: Vec<u8>) {
+            let input = [&[kind], &fields[..]].concat();
+            prop_assert_eq!(take_update(&input), postcard::take_from_bytes(&input).ok());
+        }
+
+        #[test]
+        fn an_announcement_ends_where_the_next_update_begins(ip: IpAddr, meta in prop::collection::vec(any::<u8>(), 0..300)) {
+            let alive = Update::Alive(Alive {
+                incarnation: 1,
+                name: RawName::new(&[]),
+                addr: SocketAddr::new(ip, 7946),
+                versions: crate::Versions::CURRENT,
+                meta: &meta,
+            });
+            let mut encoder = Encoder::default();
+            encoder.push(b"web-1", alive);
+            encoder.push(b"web-2", Update::Notice(1));
+            let mut bytes = &encoder.bytes[..];
+            let mut name = Vec::new();
+            prop_assert_eq!(decode(&mut bytes, &mut name), Some(alive));
+            prop_assert_eq!(decode(&mut bytes, &mut name), Some(Update::Notice(1)));
+        }
+
         #[test]
         fn names_and_updates_are_read_back(list in prop::collection::vec(("[ab]{0,300}", 0..999_u32), 0..20)) {
             let mut encoder = Encoder::default();

@@ -12,7 +12,6 @@ use super::write::{Audience, encode};
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
 use crate::context::peer::Peer;
-use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::message::{Batch, Payload};
@@ -61,18 +60,17 @@ fn broadcast(bytes: &[u8], updates: &Queue, members: &Members, tree: &mut Broadc
         updates: bytes,
     });
     let arrivals = updates.iter().filter(|(_, changes)| changes.arrival);
-    let arrivals: Vec<Slot> = arrivals.map(|(slot, _)| *slot).collect();
-    tree.send_except(&payload, &arrivals, members, cx);
+    let arrivals = arrivals.filter_map(|(slot, changes)| Some((members.get(*slot)?, changes)));
+    let mut excluded = Vec::from_iter(arrivals.clone().map(|(record, _)| record.profile.id));
+    excluded.sort_unstable();
+    tree.send_except(&payload, &excluded, members, cx);
 
     // Members that join together learn of each other from this batch.
-    if updates.len() == 1 || arrivals.len() > MAX_ARRIVALS {
+    if updates.len() == 1 || excluded.len() > MAX_ARRIVALS {
         return;
     }
-    for slot in arrivals {
-        if updates[&slot].profile
-            && let Some(record) = members.get(slot)
-            && record.profile.batches
-        {
+    for (record, changes) in arrivals {
+        if changes.profile && record.profile.batches {
             tree.send(&Peer::member(&record.profile, cx), &payload, cx);
         }
     }

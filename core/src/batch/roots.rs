@@ -76,7 +76,8 @@ impl Roots {
     /// Reads the candidates from the member table.
     fn refill(&mut self, members: &Members) {
         let live = members.table().iter().filter(|it| it.1.state().is_live());
-        let mut first: Vec<(u64, Slot)> = live.map(|(slot, it)| (it.profile.id, slot)).collect();
+        let mut first = Vec::with_capacity(members.table().live());
+        live.for_each(|(slot, it)| first.push((it.profile.id, slot)));
         if first.len() > CANDIDATES {
             first.select_nth_unstable(CANDIDATES);
             first.truncate(CANDIDATES);

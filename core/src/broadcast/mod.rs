@@ -33,7 +33,6 @@ use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::error::CommandError;
 use crate::limits::{MAX_COMMANDS, gossip_len};
-use crate::member::Slot;
 use crate::membership::Members;
 use crate::message::{Fragment, Hop, HopAck, HopItem, Message, Payload, RepairStep, Topic};
 use crate::stats::QueueStats;
@@ -101,11 +100,11 @@ impl Broadcast {
         }
     }
 
-    /// Sends a payload to all other members, except for the sorted slots in `excluded`.
+    /// Sends a payload to all other members, except for those in `excluded`, which must be sorted.
     pub(crate) fn send_except(
         &mut self,
         payload: &Payload<'_>,
-        excluded: &[Slot],
+        excluded: &[PeerId],
         members: &Members,
         cx: &mut Cx,
     ) {
@@ -164,8 +163,7 @@ impl Broadcast {
         members: &Members,
         cx: &mut Cx,
     ) -> Vec<&'a [u8]> {
-        let own = &members.own(cx).profile;
-        if hop.target != own.id as u32 {
+        if hop.target != cx.id() as u32 {
             cx.counters.dropped_misdirected += 1;
             return Vec::new();
         }
@@ -177,7 +175,7 @@ impl Broadcast {
                 continue;
             };
             payloads.push(received.payload);
-            partial |= self.relay(&received, own.position, members, cx) < received.members as usize;
+            partial |= self.relay(&received, members, cx) < received.members as usize;
         }
         let ack = HopAck {
             seq: hop.seq,
@@ -191,7 +189,7 @@ impl Broadcast {
     }
 
     /// Forwards an item to its sector, and returns how many members that covers.
-    fn relay(&mut self, received: &HopItem<'_>, own: u64, members: &Members, cx: &mut Cx) -> usize {
+    fn relay(&mut self, received: &HopItem<'_>, members: &Members, cx: &mut Cx) -> usize {
         let HopItem { span, payload, .. } = *received;
         // Each batch changes the ring, and a leaf should not sort it again just to find no children.
         let is_leaf =
@@ -200,7 +198,8 @@ impl Broadcast {
             return 0;
         }
         let ring = self.ring.view(members.table());
-        let sector = Sector { after: own, span };
+        let after = members.own(cx).profile.position;
+        let sector = Sector { after, span };
         let known = ring.members(sector).len();
         if known > 0
             && let Some(sector) = self.forwarded.extend(payload, sector)

@@ -8,7 +8,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::member::{ADDRESS_BITS, HOST_BITS, Slot};
+use crate::context::peer::PeerId;
+use crate::member::{ADDRESS_BITS, HOST_BITS, Profile};
 use crate::membership::table::Table;
 use crate::membership::table::record::Record;
 
@@ -28,7 +29,7 @@ pub(crate) struct Sector {
 /// The live members that support the tree, sorted by position. A cache of the member table.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ring {
-    slots: Arc<Vec<Slot>>,
+    members: Arc<[Arc<Profile>]>,
     epoch: Option<u64>,
 }
 
@@ -36,18 +37,19 @@ impl Ring {
     /// Returns the ring of `table`, sorting it again if the membership has changed.
     pub(crate) fn view<'a>(&'a mut self, table: &'a Table) -> RingView<'a> {
         if self.epoch.replace(table.epoch()) != Some(table.epoch()) {
-            self.slots = table.ring(&self.slots);
+            self.members = table.ring();
         }
-        let slots = &self.slots;
-        RingView { slots, table }
+        let sorted = &self.members;
+        RingView { sorted, table }
     }
 
-    /// Returns the ring of `table` without some slots, which must be sorted.
-    pub(crate) fn without(&mut self, excluded: &[Slot], table: &Table) -> Self {
+    /// Returns the ring of `table` without some members, whose ids must be sorted.
+    pub(crate) fn without(&mut self, excluded: &[PeerId], table: &Table) -> Self {
         self.view(table);
         let mut ring = self.clone();
         if !excluded.is_empty() {
-            Arc::make_mut(&mut ring.slots).retain(|slot| excluded.binary_search(slot).is_err());
+            let stays = |it: &&Arc<Profile>| excluded.binary_search(&it.id).is_err();
+            ring.members = self.members.iter().filter(stays).cloned().collect();
         }
         ring
     }
@@ -56,20 +58,22 @@ impl Ring {
 /// An up-to-date [`Ring`]. Indexes wrap around.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RingView<'a> {
-    slots: &'a [Slot],
+    sorted: &'a [Arc<Profile>],
     table: &'a Table,
 }
 
 impl<'a> RingView<'a> {
     /// Returns the member at an index that [`members`](Self::members) has returned.
     pub(crate) fn get(self, index: usize) -> &'a Record {
-        self.record(self.slots[index % self.slots.len()])
+        let slot = self.table.find((&self.profile(index).name).into());
+        let record = slot.and_then(|slot| self.table.get(slot));
+        record.expect("removing a live member changes the table's epoch")
     }
 
     /// Returns the indexes of the members in a sector.
     pub(crate) fn members(self, sector: Sector) -> Range<usize> {
         let (last, wraps) = sector.after.overflowing_add(sector.span);
-        let lap = if wraps { self.slots.len() } else { 0 };
+        let lap = if wraps { self.sorted.len() } else { 0 };
         self.first_after(sector.after)..self.first_after(last) + lap
     }
 
@@ -102,7 +106,7 @@ impl<'a> RingView<'a> {
     /// Groups members by their position without its `low_bits`, and returns where each group starts.
     /// Returns `None` if there is one group, or more than [`MAX_GROUPS`].
     fn groups(self, members: &Range<usize>, low_bits: u32) -> Option<Vec<usize>> {
-        let len = self.slots.len();
+        let len = self.sorted.len();
         let group_end = |index| self.position(index) | ((1 << low_bits) - 1);
         if group_end(0) == group_end(len - 1) {
             return None;
@@ -115,17 +119,15 @@ impl<'a> RingView<'a> {
     }
 
     fn first_after(self, position: u64) -> usize {
-        self.slots
-            .partition_point(|slot| self.record(*slot).profile.position <= position)
+        self.sorted.partition_point(|it| it.position <= position)
     }
 
     fn position(self, index: usize) -> u64 {
-        self.get(index).profile.position
+        self.profile(index).position
     }
 
-    fn record(self, slot: Slot) -> &'a Record {
-        let record = self.table.get(slot);
-        record.expect("removing a live member changes the table's epoch")
+    fn profile(self, index: usize) -> &'a Profile {
+        &self.sorted[index % self.sorted.len()]
     }
 }
 
@@ -139,7 +141,6 @@ mod tests {
     use crate::Tags;
     use crate::Wires;
     use crate::member::Name;
-    use crate::member::Profile;
     use crate::member::Versions;
     use crate::membership::table::record::State;
     use crate::rng::Purpose;

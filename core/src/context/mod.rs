@@ -18,12 +18,13 @@ use serde::{Deserialize, Serialize};
 
 use self::dest::Dest;
 use self::outbox::{Outbox, Output};
+use self::peer::PeerId;
 use self::timers::Timers;
 use crate::action::{CommandId, Outcome};
 use crate::config::Params;
 use crate::error::CommandError;
 use crate::event::Event;
-use crate::member::{Name, Slot};
+use crate::member::{Name, Slot, name_hash};
 use crate::stats::Counters;
 use crate::time::Instant;
 
@@ -97,6 +98,11 @@ impl Cx {
             wall: None,
             params,
         }
+    }
+
+    /// Returns this node's id. Hashing its name is faster than reading its record from cold memory.
+    pub(crate) fn id(&self) -> PeerId {
+        name_hash((&self.name).into())
     }
 
     /// Advances the clock. A backward step is counted and ignored.

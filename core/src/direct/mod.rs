@@ -251,6 +251,9 @@ impl Direct {
         why: StreamFailure,
         cx: &mut Cx,
     ) {
+        if self.in_flight.is_empty() {
+            return;
+        }
         let all = self
             .in_flight
             .range(peer.map_or(0..=u64::MAX, |it| self.ids(it)));

@@ -81,13 +81,11 @@ impl Members {
             return Change::None;
         };
         let before = record.state();
-        let flapping =
-            before == State::Dead && !self.table.gone_for(slot, cx.params.flap_timeout, cx.now);
-        cx.counters.flaps += u64::from(flapping);
         let updated = moved || record.profile.meta() != alive.meta;
-        let cause = match (run_id(record.profile.meta()), run_id(alive.meta)) {
-            (Some(old), Some(new)) if old != new => Cause::Restarted,
-            _ => Cause::Announced,
+        let runs = || run_id(record.profile.meta()).zip(run_id(alive.meta));
+        let cause = match updated && runs().is_some_and(|(old, new)| old != new) {
+            true => Cause::Restarted,
+            false => Cause::Announced,
         };
         let same_form =
             record.profile.addr == alive.addr && record.profile.versions == alive.versions;
@@ -96,14 +94,42 @@ impl Members {
             let profile = self.intern(&name, alive);
             self.table.set_profile(slot, profile);
         }
-        let incarnation = alive.incarnation;
-        self.transition(slot, Transition::Alive { incarnation }, cx);
+        self.mark_alive(slot, before, alive.incarnation, cx);
         Change::Alive {
             slot,
             before: Some(before),
             updated,
             cause,
         }
+    }
+
+    /// Applies an announcement that has a member's known profile and a higher incarnation.
+    pub(crate) fn on_refutation(&mut self, slot: Slot, incarnation: u32, cx: &mut Cx) -> Change {
+        let Some(record) = self.table.get(slot) else {
+            return Change::None;
+        };
+        let is_own = slot == cx.me;
+        if is_own && !cx.is_running() || leaps(incarnation, record.incarnation, MAX_LEAP - 1, cx) {
+            return Change::None;
+        }
+        if is_own {
+            return self.refute(incarnation, None, cx);
+        }
+        let before = record.state();
+        self.mark_alive(slot, before, incarnation, cx);
+        Change::Alive {
+            slot,
+            before: Some(before),
+            updated: false,
+            cause: Cause::Announced,
+        }
+    }
+
+    fn mark_alive(&mut self, slot: Slot, before: State, incarnation: u32, cx: &mut Cx) {
+        let flapping =
+            before == State::Dead && self.table.age(slot, cx.now) < cx.params.flap_timeout;
+        cx.counters.flaps += u64::from(flapping);
+        self.transition(slot, Transition::Alive { incarnation }, cx);
     }
 
     /// Validates a newcomer and returns its name. A rejection is counted.

@@ -242,12 +242,12 @@ impl Members {
         let had_timer = !matches!(next, Transition::Intent(_)) && self.suspicions.remove(slot);
         match next {
             Transition::Alive { incarnation } => {
-                let gone = self.table.get(slot).is_some_and(|it| !it.state().is_live());
+                let gone = self.table.get(slot).filter(|it| !it.state().is_live());
+                // A revival withdraws the leave intent.
+                let withdrawn = gone.map(|it| it.intent.withdrawn());
                 self.table
                     .set_state(slot, State::Alive, incarnation, cx.now);
-                if gone && let Some(record) = self.table.get(slot) {
-                    // A revival withdraws the leave intent.
-                    let intent = record.intent.withdrawn();
+                if let Some(intent) = withdrawn {
                     self.table.set_intent(slot, intent, cx.now);
                 }
             }

@@ -25,8 +25,11 @@ impl Members {
     /// Returns the departed members whose reap timeout has passed.
     pub(crate) fn expired(&mut self, cx: &Cx) -> Vec<Slot> {
         self.intents.expire(cx.now);
-        let shortest = cx.params.tombstone_timeout.min(cx.params.reconnect_timeout);
-        let members = self.table.departed(shortest.min(MIN_FORGET_AFTER), cx.now);
+        let mut shortest = cx.params.tombstone_timeout.min(cx.params.reconnect_timeout);
+        if self.table.has_own_timeouts() {
+            shortest = shortest.min(MIN_FORGET_AFTER);
+        }
+        let members = self.table.departed(shortest, cx.now);
         let members = members.filter(|&(age, slot, record)| {
             let limit = match record.status() {
                 Status::Left => cx.params.tombstone_timeout,

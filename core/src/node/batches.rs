@@ -10,7 +10,11 @@ use crate::member::{Name, Slot};
 use crate::membership::Source;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::suspicion::verdicts::Verdict;
+use crate::membership::table::Table;
 use crate::message::{Accusation, Alive, Batch, RawName};
+
+/// The usual size of a suspicion in an outage, in bytes.
+const USUAL_UPDATE: usize = 5;
 
 /// The state that the updates of one report or batch share.
 #[derive(Debug)]
@@ -21,6 +25,26 @@ struct Reading {
     source: Source,
     /// The verdicts so far. One round of pings verifies them all.
     verdicts: Vec<Verdict>,
+}
+
+/// Looks up the members of a batch. After a partition, it lists long runs of them in the order of the table.
+#[derive(Debug, Default)]
+struct Cursor {
+    next: Slot,
+    is_in_run: bool,
+}
+
+impl Cursor {
+    #[inline]
+    fn find(&mut self, name: RawName<'_>, table: &Table) -> Option<Slot> {
+        let slot = match self.is_in_run {
+            true => table.find_near(self.next, name),
+            false => table.find(name),
+        };
+        self.is_in_run = slot == Some(self.next);
+        self.next = slot? + 1;
+        slot
+    }
 }
 
 impl Node {
@@ -44,15 +68,19 @@ impl Node {
             verdicts: Vec::new(),
         };
         let mut bytes = batch.updates;
+        self.members.table().warm_cache(bytes.len() / USUAL_UPDATE);
         let mut name = Vec::new();
         let mut count = 0;
-        // After a partition, a batch lists long runs of members in the order of the table.
-        let mut next_slot = 0;
+        let mut cursor = Cursor::default();
         while let Some(update) = codec::decode(&mut bytes, &mut name) {
             count += 1;
             let name = RawName::new(&name);
-            let slot = self.members.table().find_near(next_slot, name);
-            next_slot = slot.map_or(next_slot, |slot| slot + 1);
+            // Only its member and its reporter care about a notice, so the others save the lookup.
+            let is_notice = !is_report && matches!(update, Update::Notice(_));
+            if is_notice && name != self.cx.name && !self.batcher.is_reporting() {
+                continue;
+            }
+            let slot = cursor.find(name, self.members.table());
             self.on_update(name, slot, update, &mut reading);
             if let (Some(slot), false) = (slot, is_report) {
                 self.batcher.on_batched(slot, &update, &self.members);
@@ -139,12 +167,7 @@ impl Node {
             && record.incarnation < incarnation
             && fingerprint(&record.profile, incarnation) == profile
         {
-            let record = record.clone();
-            let alive = Alive {
-                incarnation,
-                ..record.alive()
-            };
-            let change = self.members.on_alive(slot, &alive, &mut self.cx);
+            let change = self.members.on_refutation(slot, incarnation, &mut self.cx);
             self.changed(change, source);
         }
     }

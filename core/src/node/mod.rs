@@ -337,6 +337,8 @@ impl Node {
         if room && self.members.table().find(name.into()).is_none() {
             let profile = Profile::new(name.clone(), *addr, member.versions, &meta);
             let record = Record::new(Arc::new(profile), 1, State::Alive);
+            // Clones share this index, so it can be half empty, which shortens their lookups.
+            self.members.reserve(self.members.table().len());
             self.members.insert(record);
             self.events.buffer.follow(self.events.clock.time());
         }

@@ -29,21 +29,18 @@ pub(crate) fn write_sync(
     members: &Members,
     cx: &mut Cx,
 ) {
-    let mut versions = VersionRange::EMPTY;
-    for (_, record) in members.table().iter() {
-        versions.add(record.profile.versions, record.state() == State::Alive);
-    }
     let budget = member_budget(state, cx);
     // A typical entry size, to avoid repeated growth.
     buf.reserve((members.table().len() * 64).min(budget));
-    let mut writer = native::SyncWriter::new(buf, join, versions, budget);
-    for (slot, record) in members.table().iter() {
+    let mut writer = native::SyncWriter::new(buf, join, VersionRange::EMPTY, budget);
+    members.table().iter().for_each(|(slot, record)| {
+        writer.add_versions(record.profile.versions, record.state() == State::Alive);
         let state = sync_state(members.state_for_peers(slot, record));
         let announced = &record.profile.announced;
         if !writer.push_encoded(state, record.intent, record.incarnation, announced) {
             cx.counters.sync_entries_left_out += 1;
         }
-    }
+    });
     writer.finish(state);
 }
 

@@ -65,8 +65,6 @@ pub(crate) struct Terms {
     accuser: Accuser,
     /// A younger suspicion has been cut short, because of refused connections or by a node with other settings.
     regular_age: Duration,
-    /// Whether there were so many suspects that no failure is isolated.
-    is_outage: bool,
 }
 
 impl Rounds {
@@ -108,7 +106,7 @@ impl Members {
         let count = wanted.min(self.pings.available(cx).div_ceil(2));
         let mut pinged = Vec::with_capacity(count);
         for _ in 0..count {
-            let index = self.own(cx).profile.id % verdicts.len() as u64;
+            let index = cx.id() % verdicts.len() as u64;
             let verdict = verdicts.remove(index as usize);
             self.pings.send(verdict.slot, cx);
             pinged.push(verdict);
@@ -135,13 +133,18 @@ impl Members {
         if !self.pings.sample_answered(cx) {
             verdicts.extend(round.unpinged);
         }
+        self.table.warm_cache(verdicts.len());
         let accuser = self.unknown_names.accuser((&round.by).into(), &self.table);
         let (shortest, _) = suspicion_timeouts(&cx.params, Scale::of(self.table.live()));
+        let regular_age = shortest / 2;
+        // In an outage, no failure is isolated.
+        if !self.has_few_suspects() {
+            verdicts.retain(|it| self.table.age(it.slot, cx.now) >= regular_age);
+        }
         let terms = Terms {
             by: round.by,
             accuser: accuser.unwrap_or(Accuser::member(cx.me)),
-            regular_age: shortest / 2,
-            is_outage: !self.has_few_suspects(),
+            regular_age,
         };
         Some(Verified { verdicts, terms })
     }
@@ -169,7 +172,7 @@ impl Members {
         }
         let Verdict { slot, incarnation } = verdict;
         let is_early = self.table.age(slot, cx.now) < terms.regular_age;
-        if is_early && (terms.is_outage || !self.may_fail_early(slot, cx)) {
+        if is_early && !self.may_fail_early(slot, cx) {
             return Change::None;
         }
         let cause = Cause::Declared {

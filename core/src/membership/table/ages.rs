@@ -2,70 +2,120 @@
 //!
 //! These times are local. Keeping them out of the records makes the pages of equal views equal.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::Table;
-use super::page::{locate, slot_at};
+use super::prefetch::read_ahead;
 use super::record::Record;
-use super::sparse::Sparse;
 use crate::member::Slot;
 use crate::time::Instant;
 
 /// Times have steps of 2^24 ns (17 ms), and wrap after two years.
 const STEP_BITS: u32 = 24;
 
-/// The times by slot. They are grouped by page, so that a sorted batch finds them in adjacent memory.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(from = "Vec<(Slot, u32)>", into = "Vec<(Slot, u32)>")]
-pub(super) struct Ages(BTreeMap<usize, Sparse<u32>>);
+/// With a time for more than one in this many slots, the times are stored by slot. They go back to a list
+/// at a quarter of that.
+const SLOTS_PER_TIME: usize = 8;
+
+/// Marks a slot without a time in [`Ages::Many`].
+const NO_TIME: u32 = u32::MAX;
+
+/// The times by slot. They are in one piece of memory, because every node of a simulation has its own, and
+/// each pointer to follow would be a cache miss.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) enum Ages {
+    /// Sorted by slot.
+    Few(Vec<(Slot, u32)>),
+    /// Indexed by slot, for an outage.
+    Many(Vec<u32>),
+}
+
+impl Default for Ages {
+    fn default() -> Self {
+        Self::Few(Vec::new())
+    }
+}
 
 impl Ages {
     fn get(&self, slot: Slot) -> Option<u32> {
-        let (page, at) = locate(slot);
-        self.0.get(&page)?.get(at).copied()
+        match self {
+            Self::Few(list) => Some(list[search(list, slot).ok()?].1),
+            Self::Many(times) => Some(*times.get(slot as usize)?).filter(|it| *it != NO_TIME),
+        }
     }
 
     fn insert(&mut self, slot: Slot, time: u32) {
-        let (page, at) = locate(slot);
-        self.0.entry(page).or_default().insert(at, time);
-    }
-
-    pub(super) fn remove(&mut self, slot: Slot) {
-        let (page, at) = locate(slot);
-        if let Some(times) = self.0.get_mut(&page) {
-            times.remove(at);
-            if times.is_empty() {
-                self.0.remove(&page);
+        match self {
+            Self::Few(list) => match search(list, slot) {
+                Ok(index) => list[index].1 = time,
+                Err(index) => list.insert(index, (slot, time)),
+            },
+            Self::Many(times) => {
+                if times.len() <= slot as usize {
+                    times.resize(slot as usize + 1, NO_TIME);
+                }
+                times[slot as usize] = time;
             }
         }
     }
 
-    fn iter(&self) -> impl Iterator<Item = (Slot, u32)> {
-        self.0.iter().flat_map(|(&page, times)| {
-            let times = times.iter();
-            times.map(move |(at, &time)| (slot_at(page, at), time))
-        })
-    }
-}
-
-impl From<Vec<(Slot, u32)>> for Ages {
-    fn from(times: Vec<(Slot, u32)>) -> Self {
-        let mut ages = Self::default();
-        for (slot, time) in times {
-            ages.insert(slot, time);
+    pub(super) fn remove(&mut self, slot: Slot) {
+        match self {
+            Self::Few(list) => {
+                if let Ok(index) = search(list, slot) {
+                    list.remove(index);
+                }
+            }
+            Self::Many(times) => {
+                if let Some(time) = times.get_mut(slot as usize) {
+                    *time = NO_TIME;
+                }
+            }
         }
-        ages
+    }
+
+    /// Chooses the form for `count` times among `slots` slots.
+    #[inline]
+    pub(super) fn fit(&mut self, count: usize, slots: usize) {
+        match self {
+            Self::Few(list) if count * SLOTS_PER_TIME > slots => {
+                let mut times = alloc::vec![NO_TIME; slots];
+                for &(slot, time) in list.iter() {
+                    times[slot as usize] = time;
+                }
+                *self = Self::Many(times);
+            }
+            Self::Many(_) if count * SLOTS_PER_TIME * 4 < slots => {
+                *self = Self::Few(self.iter().collect());
+            }
+            _ => {}
+        }
+    }
+
+    /// See [`Table::warm_cache`].
+    pub(super) fn warm_cache(&self, updates: usize) {
+        match self {
+            Self::Few(list) => read_ahead(list, updates, |(_, time)| *time as usize),
+            Self::Many(times) => read_ahead(times, updates, |time| *time as usize),
+        }
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (Slot, u32)> {
+        let (list, times): (&[_], &[_]) = match self {
+            Self::Few(list) => (list, &[]),
+            Self::Many(times) => (&[], times),
+        };
+        let times = times.iter().enumerate().filter(|(_, it)| **it != NO_TIME);
+        let times = times.map(|(slot, time)| (slot as Slot, *time));
+        list.iter().copied().chain(times)
     }
 }
 
-impl From<Ages> for Vec<(Slot, u32)> {
-    fn from(ages: Ages) -> Self {
-        ages.iter().collect()
-    }
+fn search(list: &[(Slot, u32)], slot: Slot) -> Result<usize, usize> {
+    list.binary_search_by_key(&slot, |(slot, _)| *slot)
 }
 
 impl Table {
@@ -100,8 +150,8 @@ impl Table {
     }
 }
 
-const fn steps(now: Instant) -> u32 {
-    (now.as_nanos() >> STEP_BITS) as u32
+fn steps(now: Instant) -> u32 {
+    ((now.as_nanos() >> STEP_BITS) as u32).min(NO_TIME - 1)
 }
 
 fn elapsed(since: u32, now: Instant) -> Duration {

@@ -2,14 +2,12 @@
 
 use alloc::sync::Arc;
 use core::hash::BuildHasher;
-use core::net::IpAddr;
 
 use foldhash::quality::FixedState;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::record::Record;
-use crate::member::{Profile, Slot, Status};
 
 /// Contributions to a table's digests. They are summed, so that one can be subtracted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,17 +22,19 @@ pub(super) struct Digests {
     pub(super) legacy: u32,
     /// See [`super::Table::unbatched`].
     pub(super) unbatched: u32,
+    /// See [`super::Table::has_own_timeouts`].
+    pub(super) own_timeouts: u32,
     /// For one record, a nonzero number that changes with its place on the ring. For the table, see
     /// [`super::Table::epoch`].
     pub(super) epoch: u64,
-    /// A hash of the slots and positions on the ring.
+    /// A hash of the names and positions on the ring.
     pub(super) ring: u64,
 }
 
 impl Record {
     /// Returns what the member would add to [`super::Table::live_digest`].
     pub(crate) fn live_share(&self) -> u64 {
-        Digests::of(0, self).live
+        Digests::of(self).live
     }
 
     /// Returns what the member would add to [`super::Table::meta_digest`].
@@ -50,28 +50,36 @@ impl Digests {
     pub(super) fn are_equal(one: &Record, other: &Record) -> bool {
         Arc::ptr_eq(&one.profile, &other.profile)
             && one.incarnation == other.incarnation
-            && one.status() == other.status()
+            && one.state().is_live() == other.state().is_live()
+            && one.intent.is_leave() == other.intent.is_leave()
     }
 
-    pub(super) fn of(slot: Slot, record: &Record) -> Self {
+    #[inline]
+    pub(super) fn of(record: &Record) -> Self {
+        let own_timeouts = u32::from(record.profile.has_own_timeout);
         if !record.state().is_live() {
-            return Self::default();
+            return Self {
+                own_timeouts,
+                ..Self::default()
+            };
         }
         let name = &record.profile.name;
-        let view = record.status() == Status::Alive;
-        let live = u64::from(record.incarnation) << 1 | u64::from(record.is_leaving());
+        let place = (record.profile.id, record.profile.position);
+        let is_leaving = record.is_leaving();
+        let live = u64::from(record.incarnation) << 1 | u64::from(is_leaving);
         Self {
-            view: match view {
-                true => view_share(&record.profile),
-                false => 0,
+            view: match is_leaving {
+                true => 0,
+                false => record.profile.view_share,
             },
             live: xxh3_64_with_seed(name.as_bytes(), live),
             meta: record.meta_share(),
             legacy: u32::from(!record.profile.tree),
             unbatched: u32::from(!record.profile.batches),
             epoch: record.profile.position.max(1),
+            own_timeouts,
             ring: match record.profile.tree {
-                true => FixedState::with_seed(0).hash_one((slot, record.profile.position)),
+                true => FixedState::with_seed(0).hash_one(place),
                 false => 0,
             },
         }
@@ -84,17 +92,8 @@ impl Digests {
         self.ring = self.ring.wrapping_sub(before.ring).wrapping_add(after.ring);
         self.legacy = self.legacy - before.legacy + after.legacy;
         self.unbatched = self.unbatched - before.unbatched + after.unbatched;
+        self.own_timeouts = self.own_timeouts - before.own_timeouts + after.own_timeouts;
         let place = |it: Self| (it.epoch, it.legacy, it.unbatched);
         self.epoch += u64::from(place(before) != place(after));
     }
-}
-
-/// Hashes a member's name and address. Unlike `Hash`, this gives the same result on every platform,
-/// so that any two nodes can compare their views.
-fn view_share(profile: &Profile) -> u64 {
-    let ip = match profile.addr.ip() {
-        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
-        IpAddr::V6(ip) => ip,
-    };
-    xxh3_64_with_seed(&ip.octets(), profile.id ^ u64::from(profile.addr.port()))
 }

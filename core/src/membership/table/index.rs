@@ -34,6 +34,9 @@ impl Index {
     /// Returns the number with this hash that `is` accepts.
     #[inline]
     pub(crate) fn find(&self, hash: u64, is: impl Fn(Number) -> bool) -> Option<Number> {
+        if self.len == 0 {
+            return None;
+        }
         let at = self.place(hash, is)?;
         Some(self.cells[at] & NUMBER)
     }
@@ -76,6 +79,7 @@ impl Index {
         }
     }
 
+    #[inline]
     fn place(&self, hash: u64, is: impl Fn(Number) -> bool) -> Option<usize> {
         let mut at = home(&self.cells, hash);
         loop {
@@ -90,11 +94,22 @@ impl Index {
         }
     }
 
+    /// Returns all numbers in ascending order.
+    fn numbers(&self) -> impl Iterator<Item = Number> + use<> {
+        let cells = self.cells.iter().filter(|&&cell| cell < GONE);
+        let numbers = cells.map(|cell| (cell & NUMBER) as usize);
+        let mut is_present = alloc::vec![false; numbers.clone().max().map_or(0, |it| it + 1)];
+        numbers.for_each(|number| is_present[number] = true);
+        (0..)
+            .zip(is_present)
+            .filter_map(|(number, is)| is.then_some(number))
+    }
+
     fn resize(&mut self, cells: usize, rehash: impl Fn(Number) -> u64) {
-        let numbers = self.cells.iter().filter(|&&cell| cell < GONE);
-        // Computing all hashes first overlaps their cache misses.
-        let all = numbers.map(|cell| (rehash(cell & NUMBER), cell & NUMBER));
-        let all: Vec<(u64, Number)> = all.collect();
+        // Computing all hashes first, and in order, overlaps their cache misses.
+        let mut all = Vec::with_capacity(self.len);
+        self.numbers()
+            .for_each(|number| all.push((rehash(number), number)));
         self.cells = iter::repeat_n(EMPTY, cells).collect();
         self.used = all.len();
         let cells = Arc::make_mut(&mut self.cells);

@@ -18,6 +18,7 @@ mod digests;
 pub(crate) mod index;
 mod page;
 pub(crate) mod pool;
+mod prefetch;
 pub(crate) mod record;
 mod sparse;
 #[cfg(test)]
@@ -36,6 +37,7 @@ use self::digests::Digests;
 use self::index::Index;
 use self::page::{PAGE, Pages, STEP};
 use self::pool::ProfilePool;
+use self::prefetch::read_ahead;
 use self::record::{Record, State};
 use crate::intent::Intent;
 use crate::member::{Profile, Slot, Status};
@@ -138,6 +140,12 @@ impl Table {
     #[inline]
     pub(crate) fn get(&self, slot: Slot) -> Option<&Record> {
         self.pages.get(slot)
+    }
+
+    /// [Prefetches](prefetch) what no other table shares, before this many members are updated.
+    pub(crate) fn warm_cache(&self, updates: usize) {
+        read_ahead(&self.pages.stored, updates, |it| Arc::as_ptr(it).addr());
+        self.ages.warm_cache(updates);
     }
 
     /// Reserves index capacity for `more` members.
@@ -244,8 +252,7 @@ impl Table {
             .zip(new)
             .is_some_and(|(old, new)| Digests::are_equal(old, new))
         {
-            let digests =
-                |it: Option<&Record>| it.map(|it| Digests::of(slot, it)).unwrap_or_default();
+            let digests = |it: Option<&Record>| it.map(Digests::of).unwrap_or_default();
             let (old, new) = (digests(old), digests(new));
             self.digests.replace(old, new);
         }
@@ -257,6 +264,8 @@ impl Table {
             self.counts[state as usize] += 1;
             self.leaving += u32::from(is_leaving);
         }
+        let not_alive = self.len() - self.count(State::Alive);
+        self.ages.fit(not_alive, self.slots as usize);
         let is_pooled = self.slots as usize >= MIN_POOLED;
         let pool = self.pool.as_ref().filter(|_| is_pooled);
         self.pages.write(slot, record, pool);
@@ -287,24 +296,23 @@ impl Table {
         self.pages.iter()
     }
 
-    /// Returns the slots of the live members that support the tree, sorted by position. An earlier
-    /// result in `previous` only saves time.
-    pub(crate) fn ring(&self, previous: &[Slot]) -> Arc<Vec<Slot>> {
+    /// Returns the live members that support the tree, sorted by position. The result does not depend on the
+    /// slots, so all tables with those members share it. Only the names and positions in it are current.
+    pub(crate) fn ring(&self) -> Arc<[Arc<Profile>]> {
         let sort = || {
-            let mut positions = alloc::vec![None; self.slots as usize];
+            let mut members = Vec::with_capacity(self.live());
             self.iter()
                 .filter(|(_, record)| record.state().is_live() && record.profile.tree)
-                .for_each(|(slot, it)| positions[slot as usize] = Some(it.profile.position));
-            let take = |slot| Some((positions.get_mut(slot as usize)?.take()?, slot));
-            let slots = previous.iter().copied().chain(0..self.slots);
-            let mut members = Vec::from_iter(slots.filter_map(take));
-            // The stable sort merges runs, so it only has to sort the new members.
-            members.sort();
-            members.iter().map(|(_, slot)| *slot).collect()
+                .for_each(|(_, it)| members.push((it.profile.position, &it.profile)));
+            members.sort_unstable_by(|(position, profile), (other_position, other)| {
+                let by_name = || profile.name.cmp(&other.name);
+                position.cmp(other_position).then_with(by_name)
+            });
+            members.iter().map(|(_, it)| Arc::clone(it)).collect()
         };
         match &self.pool {
             Some(pool) => pool.ring(self.digests.ring, sort),
-            None => Arc::new(sort()),
+            None => sort(),
         }
     }
 
@@ -355,6 +363,11 @@ impl Table {
     /// Returns how many live members do not support batches. That includes all legacy members.
     pub(crate) fn unbatched(&self) -> usize {
         self.digests.unbatched as usize
+    }
+
+    /// Returns `true` if some member asks for a reap timeout of its own.
+    pub(crate) fn has_own_timeouts(&self) -> bool {
+        self.digests.own_timeouts > 0
     }
 
     /// Returns a number that grows whenever the live members, their positions or their capabilities change.

@@ -2,7 +2,6 @@
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hash};
 
 use foldhash::quality::FixedState;
@@ -10,7 +9,7 @@ use hashbrown::HashTable;
 use spin::Mutex;
 
 use super::page::Page;
-use crate::member::{Name, Profile, Slot};
+use crate::member::{Name, Profile};
 use crate::message::Alive;
 use crate::user_event::UserEvent;
 
@@ -22,13 +21,16 @@ use crate::user_event::UserEvent;
 #[derive(Debug, Clone, Default)]
 pub struct ProfilePool(Arc<Sets>);
 
+/// See [`Table::ring`](super::Table::ring).
+type Ring = Arc<[Arc<Profile>]>;
+
 #[derive(Debug, Default)]
 struct Sets {
     profiles: Mutex<Set<Profile>>,
     pages: Mutex<Set<Page>>,
     names: Mutex<Set<str>>,
     payloads: Mutex<Set<[u8]>>,
-    rings: Mutex<BTreeMap<u64, Arc<Vec<Slot>>>>,
+    rings: Mutex<BTreeMap<u64, Ring>>,
 }
 
 impl ProfilePool {
@@ -67,13 +69,13 @@ impl ProfilePool {
     }
 
     /// Returns the pooled ring with this digest, sorting it if necessary.
-    pub(super) fn ring(&self, digest: u64, sort: impl FnOnce() -> Vec<Slot>) -> Arc<Vec<Slot>> {
+    pub(super) fn ring(&self, digest: u64, sort: impl FnOnce() -> Ring) -> Ring {
         let mut rings = self.0.rings.lock();
-        // In a cold start each relay has a ring of its own, so only some new ones pay for a sweep.
+        // While views differ there are many rings, so only some new ones pay for a sweep.
         if digest.is_multiple_of(RINGS_PER_SWEEP) && !rings.contains_key(&digest) {
             rings.retain(|_, ring| Arc::strong_count(ring) > 1);
         }
-        Arc::clone(rings.entry(digest).or_insert_with(|| Arc::new(sort())))
+        Arc::clone(rings.entry(digest).or_insert_with(sort))
     }
 }
 

@@ -27,23 +27,24 @@ impl<T> Sparse<T> {
 
     #[inline]
     pub(super) fn get(&self, at: usize) -> Option<&T> {
-        self.contains(at).then(|| &self.values[self.rank(at)])
+        match self.present >> at {
+            1 => self.values.last(),
+            _ => self.contains(at).then(|| &self.values[self.rank(at)]),
+        }
     }
 
     pub(super) fn insert(&mut self, at: usize, value: T) {
-        let rank = self.rank(at);
-        match self.contains(at) {
-            true => self.values[rank] = value,
-            false => self.values.insert(rank, value),
+        // Writes mostly come in ascending order.
+        if self.present >> at == 0 {
+            self.values.push(value);
+        } else {
+            let rank = self.rank(at);
+            match self.contains(at) {
+                true => self.values[rank] = value,
+                false => self.values.insert(rank, value),
+            }
         }
         self.present |= 1 << at;
-    }
-
-    pub(super) fn remove(&mut self, at: usize) {
-        if self.contains(at) {
-            self.values.remove(self.rank(at));
-            self.present &= !(1 << at);
-        }
     }
 
     pub(super) fn clear(&mut self) {
@@ -91,18 +92,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_behaves_like_a_map(ops in prop::collection::vec((0..64_usize, any::<Option<u8>>()), 0..300)) {
+        fn it_behaves_like_a_map(ops in prop::collection::vec((0..64_usize, any::<u8>()), 0..300)) {
             let mut sparse = Sparse::default();
             let mut model = BTreeMap::new();
             for (at, value) in ops {
                 prop_assert_eq!(sparse.get(at), model.get(&at));
-                if let Some(value) = value {
-                    sparse.insert(at, value);
-                    model.insert(at, value);
-                } else {
-                    sparse.remove(at);
-                    model.remove(&at);
-                }
+                sparse.insert(at, value);
+                model.insert(at, value);
             }
             prop_assert!(sparse.iter().eq(model.iter().map(|(at, value)| (*at, value))));
             prop_assert!(sparse.drain().eq(model));

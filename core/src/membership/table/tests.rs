@@ -81,7 +81,7 @@ proptest! {
             }
             prop_assert_eq!(table.len(), model.len());
             let mut digests = Digests::default();
-            table.iter().for_each(|(slot, record)| digests.replace(Digests::default(), Digests::of(slot, record)));
+            table.iter().for_each(|(_, record)| digests.replace(Digests::default(), Digests::of(record)));
             prop_assert!(table.epoch() >= digests.epoch);
             digests.epoch = table.epoch();
             prop_assert_eq!(table.digests, digests);
@@ -121,7 +121,7 @@ fn forks_share_memory_while_their_views_agree() {
     }
     assert_eq!(shared_pages(&forks[0], &forks[1]), [true; 5]);
     assert_eq!(shared_pages(&table, &forks[1])[..3], [false; 3]);
-    assert!(Arc::ptr_eq(&forks[0].ring(&[]), &forks[1].ring(&[])));
+    assert!(Arc::ptr_eq(&forks[0].ring(), &forks[1].ring()));
 
     forks[0].set_state(71, State::Alive, 2, Instant::ZERO);
     forks[0].set_state(0, State::Alive, 2, Instant::ZERO);
@@ -204,20 +204,59 @@ fn the_age_of_a_suspect_restarts_only_with_a_new_incarnation() {
 
 proptest! {
     #[test]
-    fn the_ring_does_not_depend_on_the_previous_one(members: Vec<(u8, u8)>, previous: Vec<u8>) {
+    fn tables_with_the_same_members_in_other_slots_share_their_ring(members: Vec<(u8, u8)>) {
         let meta = crate::tags::announce(&crate::Tags::new(), Versions::CURRENT, crate::Wires::Auto).unwrap();
-        let (mut table, mut expected) = (Table::new(7), Vec::new());
-        for (n, (host, its_state)) in members.into_iter().enumerate() {
+        let records = Vec::from_iter(members.into_iter().enumerate().map(|(n, (host, its_state))| {
             let name = Name::new(&format!("member-{n}")).unwrap();
             let addr = SocketAddr::from(([10, 0, 0, host], 7946));
-            let profile = Arc::new(Profile::new(name, addr, Versions::CURRENT, &meta));
-            let slot = table.insert(Record::new(profile.clone(), 1, state(its_state)));
-            if state(its_state).is_live() {
-                expected.push((profile.position, slot));
+            let profile = Profile::new(name, addr, Versions::CURRENT, &meta);
+            Record::new(Arc::new(profile), 1, state(its_state))
+        }));
+        let ring = |records: &[Record], pool: Option<&ProfilePool>| {
+            let mut table = Table::new(7);
+            table.pool = pool.cloned();
+            for record in records {
+                table.insert(record.clone());
+            }
+            table.ring()
+        };
+        let reversed = Vec::from_iter(records.iter().rev().cloned());
+        let pool = ProfilePool::new();
+        let shared = ring(&records, Some(&pool));
+        prop_assert!(Arc::ptr_eq(&shared, &ring(&reversed, Some(&pool))));
+        prop_assert_eq!(&shared, &ring(&reversed, None));
+        prop_assert!(shared.is_sorted_by_key(|it| it.position));
+        prop_assert_eq!(shared.len(), records.iter().filter(|it| it.state().is_live()).count());
+    }
+
+    /// The times are stored in another form while many members are not alive.
+    #[test]
+    fn ages_are_kept_while_an_outage_comes_and_goes(
+        waves in prop::collection::vec((0..63_u32, 1..63_usize, any::<bool>()), 1..20),
+    ) {
+        let mut table = Table::new(7);
+        for n in 0..63 {
+            table.insert(record(&format!("member-{n}"), State::Alive));
+        }
+        let mut failed = BTreeMap::new();
+        for (second, (first, count, fails)) in (0..).zip(waves) {
+            let now = Instant::from_millis(second * 1_000);
+            for slot in (first..63).chain(0..first).take(count) {
+                if fails {
+                    table.set_state(slot, State::Dead, 1, now);
+                    failed.entry(slot).or_insert(second);
+                } else {
+                    table.set_state(slot, State::Alive, 1, now);
+                    failed.remove(&slot);
+                }
+            }
+            let seconds = |age: Duration| age.as_secs_f64().round() as u64;
+            let departed = table.departed(Duration::ZERO, now).map(|(age, slot, _)| (slot, seconds(age)));
+            prop_assert!(departed.eq(failed.iter().map(|(slot, since)| (*slot, second - since))));
+            for slot in 0..63 {
+                let expected = failed.get(&slot).map_or(0, |since| second - since);
+                prop_assert_eq!(seconds(table.age(slot, now)), expected);
             }
         }
-        expected.sort_unstable();
-        let previous: Vec<_> = previous.into_iter().map(Slot::from).collect();
-        prop_assert!(table.ring(&previous).iter().eq(expected.iter().map(|it| &it.1)));
     }
 }

@@ -116,6 +116,12 @@ fn append_announced(
 
 #[inline(always)]
 pub(super) fn read_alive(bytes: &[u8]) -> Option<Alive<'_>> {
+    take_alive(bytes).map(|(alive, _)| alive)
+}
+
+/// Like [`read_alive`], and also returns the bytes that follow.
+#[inline(always)]
+pub(crate) fn take_alive(bytes: &[u8]) -> Option<(Alive<'_>, &[u8])> {
     let (incarnation, bytes) = take_u32(bytes)?;
     let (name, bytes) = split_sized(bytes)?;
     let name = RawName::new(name);
@@ -140,26 +146,29 @@ pub(super) fn read_alive(bytes: &[u8]) -> Option<Alive<'_>> {
     {
         let ip = Ipv4Addr::new(*a, *b, *c, *d);
         let port = u16::from_le_bytes([*low, *high]);
-        return Some(Alive {
+        let (meta, rest) = rest.split_at_checked(usize::from(*len))?;
+        let alive = Alive {
             incarnation,
             name,
             addr: SocketAddr::V4(SocketAddrV4::new(ip, port)),
             versions: Versions::from_bytes([*e, *f, *g, *h, *i, *j]),
-            meta: rest.get(..usize::from(*len))?,
-        });
+            meta,
+        };
+        return Some((alive, rest));
     }
     let (addr, bytes) = split_sized(bytes)?;
     let (spoken, bytes) = bytes.split_first_chunk()?;
-    let (meta, _) = split_sized(bytes)?;
+    let (meta, rest) = split_sized(bytes)?;
     let addr = addr::from_bytes(addr)?;
     let versions = Versions::from_bytes(*spoken);
-    Some(Alive {
+    let alive = Alive {
         incarnation,
         name,
         addr,
         versions,
         meta,
-    })
+    };
+    Some((alive, rest))
 }
 
 #[inline(always)]

@@ -117,7 +117,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use alive::Announcement;
+pub(crate) use alive::{Announcement, take_alive};
 pub use coordinate::{CoordinateError, read_coordinate, write_coordinate};
 pub use filter::{FilterEntries, Names, append_node_filter, append_tag_filter};
 pub use items::{Items, append_item};

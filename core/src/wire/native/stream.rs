@@ -10,7 +10,7 @@ use super::serf::{append_serf, read_serf};
 use super::sized::{append, append_bytes, append_sized, next_sized, split_sized, take};
 use super::{CHECKSUM_LEN, FIRST_BYTE, check_first_byte, checksum, kind};
 use crate::intent::Intent;
-use crate::member::VersionRange;
+use crate::member::{VersionRange, Versions};
 use crate::message::{StreamMessage, Sync, SyncEntry, SyncState};
 
 const LEN_LEN: usize = 4;
@@ -224,6 +224,11 @@ impl<'b> SyncWriter<'b> {
         let done = announced.append_sized(self.buf, self.limit, state as u8, numbers);
         self.count += u32::from(done);
         done
+    }
+
+    /// Adds a member's versions to those in the header.
+    pub(crate) fn add_versions(&mut self, versions: Versions, alive: bool) {
+        self.versions.add(versions, alive);
     }
 
     /// Appends the Serf layer's state, finishes the frame and returns its length in bytes.
