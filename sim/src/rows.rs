@@ -1,5 +1,6 @@
 //! A small number for each pair of nodes, in memory that grows with the differences between rows.
 
+use std::mem;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
@@ -22,19 +23,54 @@ pub(crate) struct Rows {
     columns: Vec<Option<u32>>,
     width: u32,
     /// By range of columns, then by observer.
-    pages: Vec<Vec<Option<Arc<[u16; PAGE]>>>>,
+    pages: Vec<Vec<Page>>,
     /// Whether a number has changed since the pages were last shared.
     dirty: bool,
     /// Each node's name at its last start.
     names: Vec<Option<Name>>,
 }
 
+/// The numbers of one observer in a range of columns. Unlike [`Arc::make_mut`], a write to an own page takes no
+/// atomic operation.
+#[derive(Debug, Clone, Default)]
+enum Page {
+    #[default]
+    Zero,
+    Own(Box<[u16; PAGE]>),
+    Shared(Arc<[u16; PAGE]>),
+}
+
+impl Page {
+    #[inline]
+    fn numbers(&self) -> &[u16; PAGE] {
+        match self {
+            Self::Zero => &[0; PAGE],
+            Self::Own(numbers) => numbers,
+            Self::Shared(numbers) => numbers,
+        }
+    }
+
+    #[inline]
+    fn replace(&mut self, at: usize, value: u16) -> u16 {
+        if let Self::Own(numbers) = self {
+            return mem::replace(&mut numbers[at], value);
+        }
+        let before = self.numbers()[at];
+        if before != value {
+            let mut numbers = Box::new(*self.numbers());
+            numbers[at] = value;
+            *self = Self::Own(numbers);
+        }
+        before
+    }
+}
+
 impl Rows {
     #[inline]
     pub(crate) fn get(&self, observer: usize, member: usize) -> u16 {
         let cell = || {
-            let column = (*self.columns.get(member)?)? as usize;
-            Some(self.pages[column / PAGE].get(observer)?.as_ref()?[column % PAGE])
+            let column = self.column(member)?;
+            Some(self.pages[column / PAGE].get(observer)?.numbers()[column % PAGE])
         };
         cell().unwrap_or(0)
     }
@@ -42,26 +78,35 @@ impl Rows {
     /// Sets a number, and returns the previous one.
     #[inline]
     pub(crate) fn replace(&mut self, observer: usize, member: usize, value: u16) -> u16 {
-        let before = self.get(observer, member);
-        if before != value {
-            self.write(observer, member, value);
-        }
+        let column = match self.column(member) {
+            Some(column) => column,
+            None if value == 0 => return 0,
+            None => self.add_column(member),
+        };
+        let page = grown(&mut self.pages[column / PAGE], observer);
+        let before = page.replace(column % PAGE, value);
+        self.dirty |= before != value;
         before
     }
 
-    fn write(&mut self, observer: usize, member: usize, value: u16) {
-        let column = *grown(&mut self.columns, member).get_or_insert(self.width);
-        self.width = self.width.max(column + 1);
-        let page = grown(grown(&mut self.pages, column as usize / PAGE), observer);
-        let page = page.get_or_insert_with(|| Arc::new([0; PAGE]));
-        Arc::make_mut(page)[column as usize % PAGE] = value;
-        self.dirty = true;
+    #[inline]
+    fn column(&self, member: usize) -> Option<usize> {
+        Some((*self.columns.get(member)?)? as usize)
+    }
+
+    #[cold]
+    fn add_column(&mut self, member: usize) -> usize {
+        let column = self.width as usize;
+        *grown(&mut self.columns, member) = Some(self.width);
+        self.width += 1;
+        grown(&mut self.pages, column / PAGE);
+        column
     }
 
     /// Clears the row of a node that starts and, if it has a new name, its column.
     pub(crate) fn start(&mut self, node: usize, name: &Name) {
         for page in self.pages.iter_mut().filter_map(|it| it.get_mut(node)) {
-            *page = None;
+            *page = Page::Zero;
         }
         let before = grown(&mut self.names, node).replace(name.clone());
         if before.is_some_and(|before| before != *name) {
@@ -71,13 +116,17 @@ impl Rows {
         }
     }
 
-    /// Makes equal pages share their memory.
+    /// Makes equal pages that have changed since the last call share their memory.
     pub(crate) fn share(&mut self) {
         let count: usize = self.pages.iter().map(Vec::len).sum();
-        if count >= MIN_PAGES_TO_SHARE && std::mem::take(&mut self.dirty) {
-            let mut distinct = HashSet::with_hasher(FixedState::default());
-            for page in self.pages.iter_mut().flatten().flatten() {
-                *page = Arc::clone(distinct.get_or_insert(Arc::clone(page)));
+        if count < MIN_PAGES_TO_SHARE || !mem::take(&mut self.dirty) {
+            return;
+        }
+        let mut distinct = HashSet::with_hasher(FixedState::default());
+        for page in self.pages.iter_mut().flatten() {
+            if let Page::Own(numbers) = page {
+                let shared = distinct.get_or_insert_with(&**numbers, |it| Arc::new(*it));
+                *page = Page::Shared(Arc::clone(shared));
             }
         }
     }
@@ -126,8 +175,8 @@ mod tests {
         }
         rows.share();
         rows.replace(7, 500, 0);
-        let pages = rows.pages.iter().flatten().flatten();
-        assert_eq!(pages.map(Arc::as_ptr).collect::<BTreeSet<_>>().len(), 3);
+        let pages = rows.pages.iter().flatten().map(|it| it.numbers().as_ptr());
+        assert_eq!(pages.collect::<BTreeSet<_>>().len(), 3);
         assert_eq!([6, 7, 8].map(|it| rows.get(it, 500)), [2, 0, 2]);
     }
 }

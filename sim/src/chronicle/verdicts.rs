@@ -25,7 +25,7 @@ impl Verdicts {
             What::Event(Event::Member(change)) => return self.member_event(seen, change),
             // Other nodes' suspicions are observed at those nodes.
             What::Event(Event::Suspected { member, by }) if by == world.name(node) => {
-                if let Some(index) = world.index_of(member.name()) {
+                if let Some(index) = seen.index_of(member) {
                     let incarnation = member.incarnation();
                     self.incidents.suspected(seen, index, incarnation);
                 }
@@ -56,7 +56,7 @@ impl Verdicts {
         if !failed && self.views.of(seen.node) == 0 && self.incidents.none_is_open() {
             return None;
         }
-        let member = seen.world.index_of(change.member.name())?;
+        let member = seen.index_of(&change.member)?;
         self.views.set(seen.node, member, failed);
         let holders = self.views.about(member);
         if !failed {

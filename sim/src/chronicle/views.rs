@@ -9,49 +9,78 @@ use crate::rows::{Rows, grown};
 pub(super) struct FailureViews {
     /// One bit for each pair, 16 members to a number.
     pub(super) rows: Rows,
+    /// By member: the place of its bit in a row. Members that fail together get adjacent ones.
+    places: Vec<Option<usize>>,
+    /// By place.
+    members: Vec<usize>,
     /// For each member, the number of observers that list it as failed.
-    about: Vec<u32>,
+    about: Vec<Count>,
     /// For each observer, the number of members that it lists as failed.
-    of: Vec<u32>,
-    /// The peaks of both counts since the last sample.
-    most_about: Vec<u32>,
-    most_of: Vec<u32>,
+    of: Vec<Count>,
     names: Vec<Option<Name>>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Count {
+    current: u32,
+    /// The peak since the last sample.
+    most: u32,
+}
+
+impl Count {
+    fn change(&mut self, is_increase: bool) {
+        match is_increase {
+            true => self.current += 1,
+            false => self.current -= 1,
+        }
+        self.most = self.most.max(self.current);
+    }
+
+    fn take_most(&mut self) -> u32 {
+        std::mem::replace(&mut self.most, self.current)
+    }
 }
 
 impl FailureViews {
     pub(super) fn set(&mut self, observer: usize, member: usize, failed: bool) {
-        let word = self.rows.get(observer, member / 16);
-        let bit = 1 << (member % 16);
+        let place = match self.place(member) {
+            Some(place) => place,
+            None if failed => self.add_place(member),
+            None => return,
+        };
+        let word = self.rows.get(observer, place / 16);
+        let bit = 1 << (place % 16);
         if (word & bit != 0) == failed {
             return;
         }
-        self.rows.replace(observer, member / 16, word ^ bit);
-        for (counts, peaks, node) in [
-            (&mut self.about, &mut self.most_about, member),
-            (&mut self.of, &mut self.most_of, observer),
-        ] {
-            let count = grown(counts, node);
-            let peak = grown(peaks, node);
-            *count = if failed { *count + 1 } else { *count - 1 };
-            *peak = (*peak).max(*count);
-        }
+        self.rows.replace(observer, place / 16, word ^ bit);
+        grown(&mut self.about, member).change(failed);
+        grown(&mut self.of, observer).change(failed);
     }
 
     pub(super) fn has(&self, observer: usize, member: usize) -> bool {
-        self.rows.get(observer, member / 16) & (1 << (member % 16)) != 0
+        let is_set = |place: usize| self.rows.get(observer, place / 16) >> (place % 16) & 1 == 1;
+        self.place(member).is_some_and(is_set)
+    }
+
+    fn place(&self, member: usize) -> Option<usize> {
+        *self.places.get(member)?
+    }
+
+    fn add_place(&mut self, member: usize) -> usize {
+        let place = self.members.len();
+        self.members.push(member);
+        *grown(&mut self.places, member) = Some(place);
+        place
     }
 
     /// Clears the view of a node that has stopped.
     pub(super) fn forget(&mut self, observer: usize) {
-        for word in 0..self.about.len().div_ceil(16) {
+        for place in 0..self.members.len() {
             if self.of(observer) == 0 {
                 return;
-            } else if self.rows.get(observer, word) != 0 {
-                for bit in 0..16 {
-                    self.set(observer, word * 16 + bit, false);
-                }
             }
+            self.set(observer, self.members[place], false);
         }
     }
 
@@ -69,24 +98,16 @@ impl FailureViews {
     /// Returns and resets the node's peak counts as a member and as an observer. Peaks catch
     /// failures that end between two samples.
     pub(super) fn take_most(&mut self, node: usize) -> (u32, u32) {
-        let take = |most: &mut Vec<u32>, now: u32| {
-            let most = most.get_mut(node);
-            most.map_or(now, |most| std::mem::replace(most, now))
-        };
-        let about = self.about(node);
-        let of = self.of(node);
-        (
-            take(&mut self.most_about, about),
-            take(&mut self.most_of, of),
-        )
+        let take = |counts: &mut [Count]| counts.get_mut(node).map_or(0, Count::take_most);
+        (take(&mut self.about), take(&mut self.of))
     }
 
     pub(super) fn about(&self, member: usize) -> u32 {
-        self.about.get(member).copied().unwrap_or(0)
+        self.about.get(member).map_or(0, |it| it.current)
     }
 
     pub(super) fn of(&self, observer: usize) -> u32 {
-        self.of.get(observer).copied().unwrap_or(0)
+        self.of.get(observer).map_or(0, |it| it.current)
     }
 }
 

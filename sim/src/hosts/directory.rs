@@ -227,7 +227,10 @@ fn running_claimant(hosts: &[Host], name: &Name) -> Option<usize> {
 fn initial_owner(name: &[u8]) -> Option<usize> {
     let digits = name.strip_prefix(b"node-")?;
     let canonical = matches!(digits, [b'0'] | [b'1'..=b'9', ..]) && digits.len() <= 8;
-    let append = |sum, digit: &u8| Some(sum * 10 + char::from(*digit).to_digit(10)? as usize);
+    let append = |sum: usize, digit: &u8| {
+        let digit = usize::from(digit.wrapping_sub(b'0'));
+        (digit < 10).then(|| sum.wrapping_mul(10).wrapping_add(digit))
+    };
     canonical.then(|| digits.iter().try_fold(0, append))?
 }
 

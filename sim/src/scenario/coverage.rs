@@ -145,7 +145,7 @@ impl Coverage {
 }
 
 impl Check for Coverage {
-    describe! { Report::FEATURES, STARTED | EVENTS | SENT | OPERATIONS | QUERIES }
+    describe! { Report::FEATURES, STARTED | OTHER_EVENTS | SENT | OPERATIONS | QUERIES }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         match seen.what {

@@ -30,7 +30,7 @@ impl Reach {
 }
 
 impl Check for Reach {
-    describe!("user events reach everybody", STARTED | SENT | EVENTS);
+    describe!("user events reach everybody", STARTED | SENT | OTHER_EVENTS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         match seen.what {

@@ -34,7 +34,7 @@ impl Recorder {
 }
 
 impl Check for Recorder {
-    describe!("crashes are noticed", EVENTS);
+    describe!("crashes are noticed", MEMBER_EVENTS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let What::Event(Event::Member(change)) = seen.what else {
@@ -43,7 +43,7 @@ impl Check for Recorder {
         let world = seen.world;
         if change.kind == MemberEventKind::Reap
             && change.member.status() == Status::Failed
-            && let Some(node) = world.index_of(change.member.name())
+            && let Some(node) = seen.index_of(&change.member)
             && world.hosts[node].is_up()
         {
             self.forgotten.insert(node);
@@ -51,7 +51,7 @@ impl Check for Recorder {
         if change.kind != MemberEventKind::Failed {
             return Ok(());
         }
-        let node = world.index_of(change.member.name());
+        let node = seen.index_of(&change.member);
         if let Some(node) = node.filter(|node| world.state(*node) == State::Down) {
             let crashed = world.hosts[node].ended;
             let after = seen.at.since(crashed);

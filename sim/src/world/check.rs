@@ -65,8 +65,8 @@ type Violation = (&'static str, String);
 #[derive(Default)]
 pub(crate) struct Checks {
     all: Vec<(Box<dyn Check>, Wants)>,
-    /// The union of the subscriptions.
-    wanted: Option<Wants>,
+    /// By kind of observation: the indexes of the checks that want it.
+    subscribers: [Vec<usize>; Wants::KINDS],
 }
 
 impl Checks {
@@ -74,25 +74,34 @@ impl Checks {
     pub(crate) fn add(&mut self, check: Box<dyn Check>) {
         self.remove(check.name());
         let wants = check.wants();
-        self.wanted = Some(self.wanted.map_or(wants, |all| all | wants));
         self.all.push((check, wants));
+        self.list_subscribers();
     }
 
     pub(crate) fn remove(&mut self, name: &str) {
         self.all.retain(|(check, _)| check.name() != name);
-        self.wanted = self.all.iter().map(|it| it.1).reduce(|all, it| all | it);
+        self.list_subscribers();
+    }
+
+    fn list_subscribers(&mut self) {
+        self.subscribers = Default::default();
+        for (index, (_, wants)) in self.all.iter().enumerate() {
+            for kind in wants.numbers() {
+                self.subscribers[kind].push(index);
+            }
+        }
     }
 
     #[inline]
     pub(crate) fn want(&self, what: &What<'_>) -> bool {
-        self.wanted.is_some_and(|it| it.includes(what.kind()))
+        !self.subscribers[what.kind().number()].is_empty()
     }
 
     /// Returns the first violation. All checks still run, so that recorders see the last moment.
     pub(crate) fn observe(&mut self, seen: &Observation<'_>) -> Result<(), Violation> {
-        let kind = seen.what.kind();
         let mut first = None;
-        for (check, _) in self.all.iter_mut().filter(|it| it.1.includes(kind)) {
+        for &index in &self.subscribers[seen.what.kind().number()] {
+            let (check, _) = &mut self.all[index];
             if let Err(found) = check.observe(seen) {
                 first.get_or_insert((check.name(), found));
             }

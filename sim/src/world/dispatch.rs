@@ -149,6 +149,12 @@ impl World {
                     }
                     return;
                 }
+                // A batch causes thousands of these.
+                Action::Event(ref event @ (Event::Member(_) | Event::Suspected { .. }))
+                    if !self.hosts.has_application =>
+                {
+                    self.note_event(node, event);
+                }
                 // The application's verdict must precede the next action. It then resumes the drain.
                 Action::Event(event @ Event::Newcomer(_)) if !self.hosts[node].has_rule => {
                     return self.emit(node, event);
@@ -258,6 +264,7 @@ impl World {
         }
     }
 
+    #[inline(never)]
     fn note_event(&mut self, node: usize, event: &Event) {
         self.engine.record(Entry::Event, node, 0);
         self.engine.trace.event(event);

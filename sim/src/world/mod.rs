@@ -31,6 +31,7 @@ pub(crate) use check::Checks;
 pub use check::{Check, Tally};
 pub use failure::Failure;
 use hosting::Hosting;
+use observation::Subject;
 pub use observation::{NetworkChange, Observation, Operation, Wants, What};
 pub use observers::Logged;
 use observers::Observers;
@@ -127,6 +128,7 @@ impl World {
         let at = self.now();
         if let What::Event(event) = what {
             self.observers.log(at, node, event);
+            self.observers.subject = Subject::of(event, self);
         }
         self.run_checks(|checks, world| {
             checks.observe(&Observation {
@@ -136,6 +138,7 @@ impl World {
                 world,
             })
         });
+        self.observers.subject = None;
     }
 
     fn sample(&mut self) {

@@ -2,11 +2,12 @@
 
 use std::net::SocketAddr;
 use std::ops::BitOr;
+use std::ptr;
 
 use serf_core::snapshot::State;
 use serf_core::{
-    Answer, CommandError, CommandId, Event, Instant, LamportTime, Params, QueryKey, QueryParams,
-    StateScope, StateWrites, StreamFailure,
+    Answer, CommandError, CommandId, Event, Instant, LamportTime, Member, MemberEvent, Params,
+    QueryKey, QueryParams, StateScope, StateWrites, StreamFailure,
 };
 
 use crate::world::World;
@@ -22,6 +23,45 @@ pub struct Observation<'a> {
     pub what: What<'a>,
     /// The world immediately afterwards.
     pub world: &'a World,
+}
+
+impl Observation<'_> {
+    /// Returns the [index](World::index_of) of the member that an event is about.
+    #[inline]
+    pub(crate) fn index_of(&self, member: &Member) -> Option<usize> {
+        match self.world.observers.subject {
+            Some(subject) if subject.is(member) => subject.index,
+            _ => self.world.index_of(member.name()),
+        }
+    }
+}
+
+/// The member in the event that the checks are observing. Most of them need its index, so the world looks it
+/// up once.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Subject {
+    /// Where the member is in memory.
+    address: usize,
+    index: Option<usize>,
+}
+
+impl Subject {
+    #[inline]
+    pub(super) fn of(event: &Event, world: &World) -> Option<Self> {
+        let (Event::Member(MemberEvent { member, .. }) | Event::Suspected { member, .. }) = event
+        else {
+            return None;
+        };
+        Some(Self {
+            address: ptr::from_ref(member).addr(),
+            index: world.index_of(member.name()),
+        })
+    }
+
+    #[inline]
+    fn is(self, member: &Member) -> bool {
+        self.address == ptr::from_ref(member).addr()
+    }
 }
 
 /// What was observed.
@@ -179,7 +219,9 @@ impl What<'_> {
     pub(super) fn kind(&self) -> Wants {
         match self {
             Self::Started { .. } => Wants::STARTED,
-            Self::Event(_) => Wants::EVENTS,
+            Self::Event(Event::Member(_)) => Wants::MEMBER_EVENTS,
+            Self::Event(Event::Suspected { .. }) => Wants::SUSPICIONS,
+            Self::Event(_) => Wants::OTHER_EVENTS,
             Self::Sent { .. } | Self::Refused | Self::Wrote { .. } | Self::Submitted { .. } => {
                 Wants::SENT
             }
@@ -195,7 +237,7 @@ impl What<'_> {
 
 /// The kinds of observations that a check subscribes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Wants(u8);
+pub struct Wants(u16);
 
 impl Wants {
     /// Nothing.
@@ -203,7 +245,14 @@ impl Wants {
     /// [`What::Started`].
     pub const STARTED: Self = Self(1);
     /// [`What::Event`].
-    pub const EVENTS: Self = Self(2);
+    pub const EVENTS: Self =
+        Self(Self::MEMBER_EVENTS.0 | Self::SUSPICIONS.0 | Self::OTHER_EVENTS.0);
+    /// [`Event::Member`], of which a fault can cause one for each pair of nodes.
+    pub(crate) const MEMBER_EVENTS: Self = Self(256);
+    /// [`Event::Suspected`], which is as frequent.
+    pub(crate) const SUSPICIONS: Self = Self(512);
+    /// All other events.
+    pub(crate) const OTHER_EVENTS: Self = Self(2);
     /// [`What::Datagram`].
     pub const DATAGRAMS: Self = Self(4);
     /// [`What::Waits`].
@@ -220,11 +269,20 @@ impl Wants {
     /// [`What::Streamed`].
     pub const STREAMS: Self = Self(128);
     /// Everything.
-    pub const ALL: Self = Self(255);
+    pub const ALL: Self = Self((1 << Self::KINDS) - 1);
 
+    /// The number of kinds, each of which has one bit.
+    pub(super) const KINDS: usize = 10;
+
+    /// Returns the number of a single kind.
     #[inline]
-    pub(super) fn includes(self, kind: Self) -> bool {
-        self.0 & kind.0 != 0
+    pub(super) const fn number(self) -> usize {
+        self.0.trailing_zeros() as usize
+    }
+
+    /// Returns the numbers of all kinds in this set.
+    pub(super) fn numbers(self) -> impl Iterator<Item = usize> {
+        (0..Self::KINDS).filter(move |number| self.0 >> number & 1 == 1)
     }
 }
 

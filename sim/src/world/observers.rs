@@ -6,6 +6,7 @@ use std::time::Duration;
 use serf_core::{Event, Instant};
 
 use super::Failure;
+use super::observation::Subject;
 use super::{Checks, What};
 
 /// How often checks [sample](crate::check::Check::sample) the whole world.
@@ -34,6 +35,8 @@ pub(super) struct Observers {
     pub(super) views_changed: bool,
     /// Whether a node or the network may have changed since the ground truth was last computed.
     pub(super) truth_changed: bool,
+    /// Set while the checks observe an event about a member.
+    pub(super) subject: Option<Subject>,
     next_sample: Instant,
     samples: u64,
     log: Option<Vec<Logged>>,
@@ -48,6 +51,7 @@ impl Observers {
             failure: None,
             views_changed: true,
             truth_changed: false,
+            subject: None,
             next_sample: Instant::ZERO + SAMPLE_INTERVAL,
             samples: 0,
             log: None,

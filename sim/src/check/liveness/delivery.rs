@@ -182,7 +182,7 @@ impl Delivery {
 }
 
 impl Check for Delivery {
-    describe! { "user events are delivered to all, once", STARTED | EVENTS | SENT | OPERATIONS }
+    describe! { "user events are delivered to all, once", STARTED | OTHER_EVENTS | SENT | OPERATIONS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         let node = seen.node;

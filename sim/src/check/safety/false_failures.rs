@@ -84,7 +84,7 @@ impl Check for FalseFailures {
         let name = change.member.name();
         let failed = change.kind == MemberEventKind::Failed;
         let leaves = change.kind == MemberEventKind::Leave;
-        let Some(member) = world.index_of(name) else {
+        let Some(member) = seen.index_of(&change.member) else {
             return Ok(());
         };
         // Most events need not read the member's host, which is a cache miss in a large world.

@@ -72,7 +72,7 @@ impl Check for Incarnations {
             _ => return Ok(()),
         };
         let incarnation = u16::try_from(member.incarnation()).unwrap_or(u16::MAX);
-        let Some(index) = seen.world.index_of(member.name()) else {
+        let Some(index) = seen.index_of(member) else {
             return Ok(());
         };
         let known = if reaped || incarnation <= 1 {
@@ -163,7 +163,7 @@ fn number(member: &Member) -> u16 {
 }
 
 impl Check for Returns {
-    describe! { "members return only by a newer word of their own", STARTED | EVENTS }
+    describe! { "members return only by a newer word of their own", STARTED | MEMBER_EVENTS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         let world = seen.world;
@@ -182,7 +182,7 @@ impl Check for Returns {
             MemberEventKind::Failed | MemberEventKind::Leave => (number(&change.member), 0),
             MemberEventKind::Reap => (0, number(&change.member)),
         };
-        let Some(index) = world.index_of(change.member.name()) else {
+        let Some(index) = seen.index_of(&change.member) else {
             return Ok(());
         };
         let gone = self.gone.replace(node, index, gone);
