@@ -156,6 +156,9 @@ impl Node {
                 sent(self.pack(|it| it.packet(to, buf, Message::Refused(Nack { seq }))))
             }
             Output::Verify { seq, suspect } => {
+                let member = &self.members.get(suspect)?.profile;
+                let envelope = &self.transport.envelope;
+                envelope.offer_primary_key(seq, member, &mut self.cx);
                 sent(self.pack(|it| it.write_verification(seq, suspect, buf)))
             }
             Output::Announcement { member, to } => {

@@ -328,7 +328,7 @@ impl Node {
                 let is_idle = coordinates.on_ack(slot, sent, wire, ack.payload, cx);
                 if let Some(record) = self.members.get(slot) {
                     let envelope = &self.transport.envelope;
-                    envelope.offer_primary_key(&record.profile, cx);
+                    envelope.offer_primary_key(KEY_OFFER_SEQ, &record.profile, cx);
                     if is_idle {
                         self.push_pull.redial.on_idle_member(record, cx);
                     }

@@ -151,16 +151,17 @@ impl Envelope {
         }
     }
 
-    /// Pings a member under the primary key, if it has answered a probe under another one.
+    /// Pings a member under the primary key, if it has last used another one.
     ///
-    /// Two nodes that have both changed keys would otherwise keep answering each other in the old one.
-    pub(crate) fn offer_primary_key(&self, member: &Profile, cx: &mut Cx) {
+    /// Two nodes that have both changed keys would otherwise keep answering each other in the old one, and a
+    /// suspect that has removed the old one could not answer at all.
+    pub(crate) fn offer_primary_key(&self, seq: u32, member: &Profile, cx: &mut Cx) {
         if !self.behind.is_empty() && member.tree && self.key_for(member.addr) > 0 {
             let mut to = cx.dest(member);
             // The member may lack the key, so gossip in this packet could be lost.
             to.primary_key = true;
             to.piggyback = false;
-            cx.ping(KEY_OFFER_SEQ, &member.name, to);
+            cx.ping(seq, &member.name, to);
         }
     }
 

@@ -528,6 +528,28 @@ fn a_peer_that_has_removed_the_old_key_is_not_suspected() {
 }
 
 #[test]
+fn a_suspect_that_has_removed_the_old_key_is_not_marked_as_failed() {
+    let mut cluster = cluster(&[1, 1]);
+    let both = Keyring::from_keys([key(2), key(1)]).expect("valid");
+    cluster.nodes[0].set_keyring(both, cluster.now);
+    cluster.run(5 * SECOND);
+    // In a large cluster, the two seldom probe each other.
+    super::batches::stop_probes(&mut cluster);
+    cluster.run(SECOND);
+    assert_eq!(cluster.nodes[0].transport.envelope.key_for(addr(1)), 1);
+    cluster.nodes[1].set_keyring(Keyring::new(key(2)), cluster.now);
+    let accusation = crate::message::Accusation {
+        incarnation: 1,
+        name: "node-1".into(),
+        from: "stranger".into(),
+    };
+    cluster.nodes[0].on_suspect(&accusation, crate::membership::Source::Local);
+    cluster.run(30 * SECOND);
+    assert!(!cluster.kinds(0, 1).contains(&MemberEventKind::Failed));
+    assert!(!cluster.nodes[0].member("node-1").unwrap().suspected());
+}
+
+#[test]
 fn an_operation_of_a_lone_node_does_not_reach_its_later_peers() {
     let mut cluster = cluster(&[1]);
     cluster.operate(0, &KeyOperation::Install(key(2)));
