@@ -534,7 +534,7 @@ fn a_suspect_that_has_removed_the_old_key_is_not_marked_as_failed() {
     cluster.nodes[0].set_keyring(both, cluster.now);
     cluster.run(5 * SECOND);
     // In a large cluster, the two seldom probe each other.
-    super::batches::stop_probes(&mut cluster);
+    batches::stop_probes(&mut cluster);
     cluster.run(SECOND);
     assert_eq!(cluster.nodes[0].transport.envelope.key_for(addr(1)), 1);
     cluster.nodes[1].set_keyring(Keyring::new(key(2)), cluster.now);
