@@ -114,7 +114,7 @@ impl FreshWork<'_> {
     /// Freezes a node that has just begun to suspect a peer, for longer than any suspicion.
     pub(super) fn stall(&mut self) -> Step {
         let node = self.any_node();
-        let params = self.world.params.clone();
+        let params = self.world.hosts[node].params.clone();
         // The suspicion must outlast the next interval, and the members the stall.
         if params.suspicion_mult < 3 || params.reconnect_timeout < 4 * self.limit {
             return Ok(());
