@@ -78,6 +78,7 @@ scenarios_hold! {
     a_legacy_event_that_shares_a_time_is_reported: "900171-legacy-event-shares-a-time",
     newcomers_keep_a_seed_across_a_partition: "160651-newcomers-behind-a-partition",
     a_suspicion_is_judged_by_the_settings_of_its_node: "41000116-own-suspicion-timeout",
+    a_stall_is_judged_by_the_settings_of_its_node: "54009387-stall-with-own-settings",
     alone_among_many: "1-alone-among-many",
     equal_halves: "3-equal-halves",
     all_it_knew_moved: "106-all-it-knew-moved",
