@@ -212,7 +212,7 @@ impl Trial {
         }
         match run.report.stopped {
             true => Ok(()),
-            false => fresh_work::run(run.world, joining_time(run.world)),
+            false => fresh_work::run(run.world, joining_time(run.world), self.audit),
         }
     }
 

@@ -211,3 +211,20 @@ fn a_node_with_a_shorter_timeout_waits_for_the_verdict_of_the_probers() {
         assert!(report.held(), "{report}");
     }
 }
+
+/// Returns the most running nodes that the last phase marks as failed in a calm cluster, over a few seeds.
+fn most_failures_in_the_last_phase(audit: bool) -> u64 {
+    let text = format!(
+        "lasts = '1s'
+        cluster = {{ nodes = 40, joined = true }}
+        expect = {{ recovers = true, audit = {audit} }}"
+    );
+    let failures = |seed| run(&text, seed).tally("running nodes taken for failed");
+    (0..2 * SEEDS).filter_map(failures).max().unwrap()
+}
+
+#[test]
+fn only_an_audit_cuts_off_a_zone_that_the_scenario_does_not_name() {
+    assert!(most_failures_in_the_last_phase(true) >= 40);
+    assert!(most_failures_in_the_last_phase(false) <= 1);
+}

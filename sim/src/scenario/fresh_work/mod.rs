@@ -28,6 +28,8 @@ struct FreshWork<'a> {
     nodes: Vec<usize>,
     rng: ChaCha8Rng,
     limit: Duration,
+    /// Whether the run tests the protocol itself, as `expect.audit` says, and not only its scenario.
+    is_audit: bool,
 }
 
 /// A command that a node has accepted.
@@ -39,7 +41,7 @@ struct Pending {
 }
 
 /// Runs the steps that apply to a world. Each waits up to `limit` for its result.
-pub(super) fn run(world: &mut World, limit: Duration) -> Step {
+pub(super) fn run(world: &mut World, limit: Duration, is_audit: bool) -> Step {
     world.run_until_converged(Duration::ZERO)?;
     world.answer_queries();
     let nodes = Truth::of(world).clusters().into_iter().next();
@@ -52,6 +54,7 @@ pub(super) fn run(world: &mut World, limit: Duration) -> Step {
         nodes,
         rng,
         limit,
+        is_audit,
     };
     let is_tree = work.world.is_tree_only();
     work.probes()?;
