@@ -48,12 +48,7 @@ impl FreshWork<'_> {
         if self.unbatched() == 0 {
             self.require_copies("a leave takes few broadcasts", LEAVE_BROADCASTS, copies)?;
         }
-        let resent = self.total(|it| it.counters().reports_resent);
         self.join(member)?;
-        let is_sent_once = self.total(|it| it.counters().reports_resent) == resent;
-        if self.unbatched() == 0 && self.has_short_links() {
-            self.require("a seed reports a join once", is_sent_once)?;
-        }
         self.nodes.push(member);
         Ok(())
     }

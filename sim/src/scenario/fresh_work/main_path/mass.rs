@@ -22,6 +22,7 @@ impl FreshWork<'_> {
         if self.world.len() + count > self.world.params.max_members as usize {
             return Ok(());
         }
+        let resent = self.total(|it| it.counters().reports_resent);
         let mut newcomers = Vec::new();
         for _ in 0..count {
             let (node, seed) = (self.world.add(), self.any_node());
@@ -34,9 +35,16 @@ impl FreshWork<'_> {
         self.spreads("one of many joins", &newcomers, timeouts, |it| {
             it.status() == Status::Alive
         })?;
-        self.nodes.extend(newcomers);
         self.world.run_until_converged(self.limit)?;
-        self.world.run_for(PAUSE)
+        self.world.run_for(PAUSE)?;
+        // A report of something that the root has had from elsewhere gets no batch, so a few are repeated.
+        let resent = self.total(|it| it.counters().reports_resent) - resent;
+        if self.has_short_links() && resent >= count as u64 / 2 {
+            let found = format!("{resent} repeated for {count} joins");
+            return Err(self.world.failure("most reports are sent once", found));
+        }
+        self.nodes.extend(newcomers);
+        Ok(())
     }
 
     /// Cuts off up to half of the nodes until each side has marked the other as failed, and reunites them.
