@@ -44,6 +44,9 @@ use crate::engine::trace::Entry;
 use crate::hosts::{Directory, Hosts, Sockets};
 use crate::network::Network;
 
+/// Clusters with more nodes than this use batches.
+pub(crate) const SMALL_CLUSTER: usize = 32;
+
 /// A simulated cluster in virtual time.
 ///
 /// The same seed and the same calls give identical results on every platform. Nodes are identified

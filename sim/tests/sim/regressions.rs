@@ -79,6 +79,7 @@ scenarios_hold! {
     newcomers_keep_a_seed_across_a_partition: "160651-newcomers-behind-a-partition",
     a_suspicion_is_judged_by_the_settings_of_its_node: "41000116-own-suspicion-timeout",
     a_stall_is_judged_by_the_settings_of_its_node: "54009387-stall-with-own-settings",
+    a_reported_verdict_is_timed_by_its_prober: "56008078-report-before-any-batch",
     alone_among_many: "1-alone-among-many",
     equal_halves: "3-equal-halves",
     all_it_knew_moved: "106-all-it-knew-moved",

@@ -8,9 +8,7 @@ use super::{Draw, add, fault_at, faults, seconds};
 use crate::scenario::fault::{Affected, Back, Crash, Partition, Traffic};
 use crate::scenario::variant::Variant;
 use crate::scenario::{Nodes, Profile, Scenario, Span, Trial};
-
-/// Clusters with more nodes than this use batches.
-const SMALL_CLUSTER: usize = 32;
+use crate::world::SMALL_CLUSTER;
 
 impl Draw {
     /// Returns a size just above that of a small cluster, for one seed in four.
