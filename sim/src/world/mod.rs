@@ -38,14 +38,12 @@ use observers::Observers;
 pub(crate) use truth::Truth;
 pub use views::{Views, Wrong};
 
+pub(crate) use self::running::POLL_INTERVAL;
 use crate::engine::Engine;
 use crate::engine::lasting::Lasting;
 use crate::engine::trace::Entry;
 use crate::hosts::{Directory, Hosts, Sockets};
 use crate::network::Network;
-
-/// Clusters with more nodes than this use batches.
-pub(crate) const SMALL_CLUSTER: usize = 32;
 
 /// A simulated cluster in virtual time.
 ///

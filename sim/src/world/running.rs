@@ -7,7 +7,7 @@ use serf_core::Instant;
 use super::{Failure, Logged, Truth, World};
 
 /// How often an awaited condition is evaluated.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The longest delay between an event and its return from [`World::next_event`].
 const MAX_EVENT_DELAY: Duration = Duration::from_millis(1);

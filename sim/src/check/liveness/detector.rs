@@ -7,7 +7,7 @@ use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, Node,
 
 use super::lone_failure::{LoneFailure, timeout};
 use crate::check::{Check, Observation, Tally, Verdict, What};
-use crate::world::{SMALL_CLUSTER, World};
+use crate::world::World;
 
 /// The number of nodes that are followed.
 const FOLLOWED_NODES: usize = 16;
@@ -50,12 +50,13 @@ impl Suspicions {
             return Ok(());
         };
         let is_lone = self.lone.applies(world);
-        let has_batches = world.node(node).is_some_and(|it| it.counters().batches > 0);
+        let has_had_batch = |node: &Node| node.counters().batches > 0;
+        let has_batches = world.node(node).is_some_and(has_had_batch);
         let shortest = match &event.cause {
             // In a large cluster, the timer runs from the first failed probe, which only its prober sees.
             _ if has_batches => Duration::ZERO,
             // A root gets the prober's verdict in a report, and so may never have received a batch.
-            Cause::Declared { .. } if world.len() > SMALL_CLUSTER => Duration::ZERO,
+            Cause::Declared { .. } if world.nodes().any(|it| has_had_batch(it.1)) => Duration::ZERO,
             Cause::SuspicionExpired { accusers } if is_first => {
                 self.judged_in_full += 1;
                 timeout(params, size, accusers.len().saturating_sub(1))

@@ -8,7 +8,9 @@ use super::{Draw, add, fault_at, faults, seconds};
 use crate::scenario::fault::{Affected, Back, Crash, Partition, Traffic};
 use crate::scenario::variant::Variant;
 use crate::scenario::{Nodes, Profile, Scenario, Span, Trial};
-use crate::world::SMALL_CLUSTER;
+
+/// Clusters with more nodes than this use batches.
+const SMALL_CLUSTER: usize = 32;
 
 impl Draw {
     /// Returns a size just above that of a small cluster, for one seed in four.

@@ -198,11 +198,8 @@ impl FreshWork<'_> {
         let banned = self.any_node();
         let names = [self.world.name(banned).clone()];
         self.nodes.retain(|&it| it != banned);
-        for &node in &self.nodes {
-            let _ = self.world.command(node, Operation::SetBans, |it, now| {
-                it.set_bans(&names, now);
-                Ok(())
-            });
+        for node in self.nodes.clone() {
+            self.set_bans(node, &names);
         }
         self.world.hosts[banned].refused = true;
         if self.pick(&[false, true]) {
@@ -214,6 +211,13 @@ impl FreshWork<'_> {
         self.until_all("a ban removes the member", |_, it| {
             it.member(&names[0]).is_none()
         })
+    }
+
+    pub(super) fn set_bans(&mut self, node: usize, names: &[Name]) {
+        let _ = self.world.command(node, Operation::SetBans, |it, now| {
+            it.set_bans(names, now);
+            Ok(())
+        });
     }
 
     /// Lets a node send an event, write a key and join, which must reach no other node. Then stops it.

@@ -1,7 +1,8 @@
 //! The steps that require each kind of membership change to cross a large cluster promptly.
 //!
 //! Repair would hide a broken report or batch, but it follows the probes, and so takes several probe
-//! intervals to reach all nodes. These steps allow a fraction of one, from the first node to the last.
+//! intervals to reach all nodes. From the first node to the last, these steps allow two gossip
+//! intervals, and the timeouts that their fault explains.
 //!
 //! - `lone`: changes of one member
 //! - `mass`: many joins and failures at once, and the end of a partition
@@ -18,7 +19,7 @@ use std::time::Duration;
 use serf_core::{Member, Name, Node, Status};
 
 use super::{FreshWork, Step};
-use crate::World;
+use crate::world::{POLL_INTERVAL, World};
 
 /// The cluster stays above 32 members although these steps stop one.
 const LARGE_CLUSTER: usize = 34;
@@ -37,9 +38,6 @@ const LINK_DELAY: Duration = Duration::from_millis(2);
 
 /// On longer links, a first guess of the round-trip time can cause a retransmission.
 const SHORT_LATENCY: Duration = Duration::from_millis(5);
-
-/// The longest time between two looks at the views.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns `true` if a member is a suspect, or has been one.
 fn is_accused(member: &Member) -> bool {

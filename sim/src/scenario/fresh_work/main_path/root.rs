@@ -4,7 +4,6 @@ use serf_core::{Dissemination, Node, Status};
 
 use super::{LARGE_CLUSTER, is_accused};
 use crate::Failure;
-use crate::check::Operation;
 use crate::scenario::fresh_work::{FreshWork, Step};
 
 /// Probe intervals after which all nodes must agree on the root.
@@ -73,10 +72,7 @@ impl FreshWork<'_> {
         let member = self.any_member_but(root);
         let names = [self.world.name(member).clone()];
         self.world.power_off(member);
-        let _ = self.world.command(root, Operation::SetBans, |it, now| {
-            it.set_bans(&names, now);
-            Ok(())
-        });
+        self.set_bans(root, &names);
         self.nodes.retain(|&it| it != root && it != member);
         // The reporter waits for the root. So may the next root, if it has probed the member itself by then.
         let params = &self.world.params;
