@@ -64,7 +64,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: serf
-          image: serf:0.1.4
+          image: serf:0.1.5
           args: [agent, -retry-join=serf-gossip, -retry-interval=5s, -log-format=json]
           env:
             - name: NAMESPACE
