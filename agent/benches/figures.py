@@ -15,10 +15,14 @@ import os
 import socket
 import statistics
 import subprocess
+import sys
 import time
 from collections.abc import Sequence
+from pathlib import Path
 
-from cluster import Agent, Rpc, all_know_all, cluster, heard, wait
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests"))
+from testbed.cluster import Agent, Rpc, all_know_all, cluster, heard
+from testbed.hosts import wait
 
 # A join intent of a member that nobody knows, as memberlist packs it.
 INTENT = b"\x08\x01\x82\xa5LTime\x01\xa4Node\xa5nobdy"

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Bytes that our agents and HashiCorp's send when they share a cluster.
 
-    unshare --map-root-user --net agent/benches/mixed.py target/release/serf /usr/bin/serf
+    agent/benches/mixed.py target/release/serf /usr/bin/serf
 
-Needs iproute2, nftables and nsenter. Each agent has a network namespace of its own, because on loopback
+Needs iproute2, nftables and user namespaces. Each agent has a network namespace of its own, because on loopback
 all TCP clients have the same source address. Counts include IP, UDP and TCP headers, and exclude RPC.
 The agents take turns sending events of 100 random hex digits, in all clusters at once.
 """
@@ -12,11 +12,14 @@ import argparse
 import json
 import secrets
 import statistics
-import subprocess
+import sys
 import time
 from contextlib import ExitStack
+from pathlib import Path
 
-from cluster import Agent, Rpc, all_know_all, wait
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests"))
+from testbed.cluster import Agent, Rpc, all_know_all
+from testbed.hosts import add_bridge, add_host, inside, isolate, run, wait
 
 # Seconds for the gossip about joins to end, and for that about the last event.
 AFTER_JOIN = 20
@@ -34,28 +37,14 @@ table ip traffic {
 """
 
 
-def run(*command: str, stdin: str = "") -> str:
-    return subprocess.run(command, input=stdin, stdout=subprocess.PIPE, check=True, text=True).stdout
-
-
 class Host:
     """An agent in its own network namespace, attached to the bridge."""
 
     def __init__(self, cleanup: ExitStack, program: str, name: str, ip: str, args: list[str]) -> None:
-        # Holds the namespace until its input is closed.
-        holder = subprocess.Popen(
-            ["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
-        )
-        cleanup.enter_context(holder)
-        assert holder.stdout
-        holder.stdout.readline()
-        self.inside = ["nsenter", "--target", str(holder.pid), "--net"]
-        link = f"veth{holder.pid}"
-        run("ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", str(holder.pid))
-        run("ip", "link", "set", link, "master", "bridge0", "up")
-        setup = f"addr add {ip}/16 dev eth0\nlink set eth0 up\nlink set lo up\n"
-        run(*self.inside, "ip", "-batch", "-", stdin=setup)
-        run(*self.inside, "nft", "-f", "-", stdin=COUNTER)
+        host = f"h{ip}"
+        add_host(host, f"{ip}/16", "bridge0")
+        self.inside = inside(host)
+        run(*self.inside, "nft", "-f", "-", input=COUNTER)
         self.agent = Agent(program, name, ip, args, self.inside)
         cleanup.callback(self.agent.end)
         wait(f"the start of {name}", lambda: self.agent.when("Log data", 0) is not None)
@@ -111,11 +100,9 @@ def main() -> None:
     options = parser.parse_args()
     if not max(options.mixes) <= options.size <= 254:
         parser.error("--size must be at least the largest of --mixes, and at most 254")
-    if run("ip", "route"):
-        parser.error("this adds network interfaces: run it under `unshare --net`")
 
-    setup = "link add bridge0 type bridge\naddr add 10.86.0.1/16 dev bridge0\nlink set bridge0 up\n"
-    run("ip", "-batch", "-", stdin=setup)
+    isolate()
+    add_bridge("bridge0", "10.86.0.1/16")
     with ExitStack() as cleanup:
         clusters = [
             start(cleanup, subnet, [options.ours] * ours + [options.reference] * (options.size - ours))

@@ -2,7 +2,7 @@
 """How fast the agents of a cluster know what happens, and what each sends at rest.
 
     cargo install --locked --path agent
-    unshare --map-root-user --net sh -c 'ip link set lo up; agent/benches/news.py ~/.cargo/bin/serf'
+    agent/benches/news.py ~/.cargo/bin/serf
 
 Starts the agents on loopback addresses, in a network that is only theirs: it counts all that goes
 through it, and can lose some of it (`--loss`, which takes iptables). Each time is from before the
@@ -13,14 +13,17 @@ import argparse
 import itertools
 import json
 import signal
-import socket
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable
+from pathlib import Path
 
-from cluster import Agent, Rpc, all_know_all, cluster, heard, wait
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests"))
+from testbed.cluster import Agent, Rpc, all_know_all, cluster, heard
+from testbed.hosts import isolate, wait
 
 # What the answer to a query takes besides the network: a shell for each agent.
 HANDLER = "echo here"
@@ -104,11 +107,6 @@ def bytes_sent() -> int:
         return next(int(line.split()[9]) for line in file if line.lstrip().startswith("lo:"))
 
 
-def is_routed(interface: str) -> bool:
-    with open("/proc/net/route", encoding="ascii") as file:
-        return any(line.split()[0] == interface for line in file)
-
-
 def at_rest(agents: list[Agent], seconds: int) -> float:
     """Bytes that each sends in a second."""
     before = bytes_sent()
@@ -169,8 +167,7 @@ def main() -> None:
     options = parser.parse_args()
     if not 2 + options.rounds <= options.size <= 254:
         parser.error("--size is 254 at most, and two more than --rounds at least")
-    if options.loss and any(name != "lo" and is_routed(name) for _, name in socket.if_nameindex()):
-        parser.error("--loss drops datagrams of the whole network: run this under `unshare --net`")
+    isolate()
 
     kinds: list[tuple[str, Callable[[Clock, int], float]]] = [
         ("an event", event),

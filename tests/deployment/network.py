@@ -1,13 +1,13 @@
 """Hosts on one bridge, in namespaces that end with the test. Needs root."""
 
 import itertools
-import os
-import subprocess
 import sys
-import time
 import urllib.error
 import urllib.request
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from testbed.hosts import add_bridge, add_host, inside, isolate, run, wait
 
 PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
 
@@ -21,28 +21,14 @@ numbers = itertools.count(1)
 http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def run(*command, **options):
-    """Runs a command that must succeed, and returns its output."""
-    words = [str(word) for word in command]
-    return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True, **options).stdout
-
-
 def enter():
     """Restarts the script as process 1 of new namespaces, and creates the bridge."""
-    if os.getpid() != 1:
-        unshare = ["unshare", "--net", "--mount-proc", "--pid", "--fork", "--kill-child"]
-        os.execvp("unshare", [*unshare, sys.executable, "-B", *sys.argv])
-    run("mount", "-t", "tmpfs", "run", "/run")
-    run("ip", "link", "set", "lo", "up")
-    run("ip", "link", "add", "switch", "up", "type", "bridge")
-    run("ip", "address", "add", f"{GATEWAY}/24", "dev", "switch")
+    isolate(needs_real_root=True)
+    add_bridge("switch", f"{GATEWAY}/24")
 
 
 def wait_for(what, condition):
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out: {what}"
-        time.sleep(0.3)
+    wait(what, condition, TIMEOUT, pause=0.3)
 
 
 def fetch(url, body=None, **headers):
@@ -60,12 +46,8 @@ class Host:
     def __init__(self):
         number = next(numbers)
         self.netns, self.ip = f"host{number}", f"10.0.0.{number}"
-        self.exec = ["ip", "netns", "exec", self.netns]
-        run("ip", "netns", "add", self.netns)
-        run("ip", "link", "add", self.netns, "up", "master", "switch", "type", "veth", "peer", "eth0", "netns", self.netns)
-        run("ip", "-n", self.netns, "address", "add", f"{self.ip}/24", "dev", "eth0")
-        for device in ("eth0", "lo"):
-            run("ip", "-n", self.netns, "link", "set", device, "up")
+        self.exec = inside(self.netns)
+        add_host(self.netns, f"{self.ip}/24", "switch")
 
     def unplug(self):
         run("ip", "link", "del", self.netns)

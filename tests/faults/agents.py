@@ -4,9 +4,9 @@ import json
 import re
 import signal
 import subprocess
-import time
-from collections.abc import Callable
 from pathlib import Path
+
+from testbed.hosts import Failure, add_host, inside, ip, wait
 
 PACKAGED = Path(__file__).resolve().parents[2] / "packaging" / "agent.json"
 
@@ -15,30 +15,6 @@ SEEDS = 2
 
 # Seconds for a command, a start or a stop.
 TIMEOUT = 60
-
-
-class Failure(Exception):
-    """A guarantee does not hold."""
-
-
-def wait_for(problems: Callable[[], list[str]], seconds: float = TIMEOUT) -> None:
-    """Waits until `problems` returns none, and fails with the last ones."""
-    deadline = time.monotonic() + seconds
-    while found := problems():
-        if time.monotonic() > deadline:
-            raise Failure("\n".join(found))
-        time.sleep(0.4)
-
-
-def ip(*commands: str) -> None:
-    for command in commands:
-        subprocess.run(["ip", *command.split()], check=True)
-
-
-def create_network() -> None:
-    """Creates one bridge for each side of a partition. Call it in new mount and network namespaces."""
-    subprocess.run(["mount", "-t", "tmpfs", "run", "/run"], check=True)
-    ip("link add side0 up type bridge", "link add side1 up type bridge")
 
 
 class Agent:
@@ -50,13 +26,7 @@ class Agent:
         self.dir.mkdir()
         for file in ("job", "deploy", "log"):
             (self.dir / file).touch()
-        ip(
-            f"netns add {self.name}",
-            f"link add {self.name} up master side0 type veth peer name eth0 netns {self.name}",
-            f"-n {self.name} address add 10.0.0.{index + 1}/24 dev eth0",
-            f"-n {self.name} link set eth0 up",
-            f"-n {self.name} link set lo up",
-        )
+        add_host(self.name, f"10.0.0.{index + 1}/24", "side0")
 
     def move_to(self, side: int) -> None:
         ip(f"link set {self.name} master side{side}")
@@ -74,11 +44,11 @@ class Agent:
             ],
         }
         (self.dir / "agent.json").write_text(json.dumps(config, indent=2))
-        command = ["ip", "netns", "exec", self.name, str(self.program), "agent"]
+        command = [*inside(self.name), str(self.program), "agent"]
         command += [f"-config-file={self.dir / 'agent.json'}"]
         with (self.dir / "log").open("a") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        wait_for(lambda: [] if self.ask("info") else [f"{self.name} does not start"])
+        wait(f"the start of {self.name}", lambda: self.ask("info"), TIMEOUT, pause=0.4)
 
     def signal(self, number: signal.Signals) -> None:
         assert self.process, "the agent runs"

@@ -8,7 +8,6 @@ Needs iproute2 and user namespaces. Everything that the run starts ends with its
 """
 
 import argparse
-import os
 import random
 import shutil
 import signal
@@ -20,7 +19,9 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
-from agents import SEEDS, Agent, Failure, create_network, wait_for
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from agents import SEEDS, Agent
+from testbed.hosts import Failure, add_bridge, isolate, wait_until_none
 
 # Seconds between two operations. A fault comes after every few of them.
 PACE = 0.15
@@ -154,7 +155,7 @@ class Run:
 
     def run(self, faults: int) -> None:
         self.start_stopped()
-        wait_for(self.split)
+        wait_until_none(self.split)
         for number in range(1, faults * OPERATIONS_PER_FAULT + OPERATIONS_PER_FAULT):
             self.operation(number)
             time.sleep(PACE)
@@ -162,7 +163,7 @@ class Run:
                 self.fault()
         self.partition([])
         self.start_stopped()
-        wait_for(
+        wait_until_none(
             lambda: self.split() or self.wrong_keys() + self.lost_events("job") + self.lost_events("deploy"),
             RECOVERY,
         )
@@ -180,10 +181,10 @@ def main() -> int:
     parser.add_argument("--agents", type=int, default=5, choices=range(SEEDS + 1, 251), metavar="N")
     parser.add_argument("--out", type=Path, help="where a failed run leaves its files [default: $TMPDIR]")
     options = parser.parse_args()
-    if os.getpid() != 1:
-        unshare = ["unshare", "--map-root-user", "--net", "--mount-proc", "--pid", "--fork", "--kill-child"]
-        os.execvp("unshare", [*unshare, sys.executable, "-B", *sys.argv])
-    create_network()
+    isolate()
+    # One bridge for each side of a partition.
+    add_bridge("side0")
+    add_bridge("side1")
     out = Path(tempfile.mkdtemp(prefix=f"serf-faults-{options.seed}-", dir=options.out)).resolve()
     run = Run(options, out)
     try:

@@ -1,9 +1,10 @@
 """A router, and a network namespace for each host. The router counts and drops their packets."""
 
 import json
-import subprocess
 from dataclasses import dataclass
 from pathlib import Path
+
+from testbed import hosts
 
 # A host's packets count even if they are then dropped. RPC ends at the router, and does not count.
 RULES = """
@@ -46,12 +47,11 @@ class Traffic:
 
 
 def run(command: str, stdin: str = "") -> str:
-    return subprocess.run(command.split(), input=stdin, stdout=subprocess.PIPE, check=True, text=True).stdout
+    return hosts.run(*command.split(), input=stdin)
 
 
 def create_router() -> None:
-    """Call it in new mount and network namespaces."""
-    run("mount -t tmpfs run /run")
+    """Call it after `hosts.isolate`."""
     Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
     run("nft -f -", RULES)
 
@@ -61,21 +61,15 @@ def address(host: int) -> str:
 
 
 def add_host(host: int) -> None:
-    run(f"ip netns add host{host}")
-    run(f"ip link add host{host} up type veth peer name eth0 netns host{host}")
-    run(f"ip address add 10.0.{host}.1/24 dev host{host}")
+    hosts.add_host(f"host{host}", f"{address(host)}/24")
+    hosts.ip(f"address add 10.0.{host}.1/24 dev host{host}")
     # Without `gso_max_segs`, the router would see many segments under one header.
-    setup = f"""address add {address(host)}/24 dev eth0
-        link set eth0 up gso_max_segs 1
-        link set lo up
-        route add default via 10.0.{host}.1
-    """
-    run(f"ip -n host{host} -batch -", setup)
+    hosts.ip("link set eth0 gso_max_segs 1", f"route add default via 10.0.{host}.1", host=f"host{host}")
 
 
 def inside(host: int) -> list[str]:
     """Returns the prefix that runs a command on a host."""
-    return ["nsenter", f"--net=/run/netns/host{host}"]
+    return hosts.inside(f"host{host}")
 
 
 def cut_off(side: list[int]) -> None:

@@ -3,7 +3,6 @@
 import random
 import re
 import socket
-import sys
 import time
 from collections import defaultdict
 from collections.abc import Callable
@@ -23,9 +22,7 @@ from plan import (
     Figure,
     Samples,
 )
-
-sys.path.append(str(Path(__file__).resolve().parents[2] / "agent" / "benches"))
-from cluster import Agent, Rpc
+from testbed.cluster import Agent, Rpc
 
 # Seconds over which the agents start. It is their longest fixed period, so that their timers are not in step.
 START = 30

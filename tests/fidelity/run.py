@@ -14,7 +14,6 @@ Needs iproute2, nftables and user namespaces. Everything that the run starts end
 import argparse
 import json
 import os
-import signal
 import statistics
 import subprocess
 import sys
@@ -22,9 +21,11 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 from plan import COMPARED, Failure, Figure, Samples
 from real import Fleet
 from simulated import Simulator
+from testbed.hosts import isolate
 
 BEGAN = time.monotonic()
 
@@ -161,12 +162,8 @@ def parse_options() -> argparse.Namespace:
 
 def main() -> int:
     options = parse_options()
-    if not options.load and not os.environ.get("SERF_FIDELITY_ISOLATED"):
-        os.environ["SERF_FIDELITY_ISOLATED"] = "1"
-        unshare = ["unshare", "--map-root-user", "--net", "--mount-proc", "--pid", "--fork", "--kill-child"]
-        os.execvp("unshare", [*unshare, sys.executable, "-B", *sys.argv])
-    # The first process of a namespace ignores a signal that has no handler.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if not options.load:
+        isolate()
     try:
         simulated = simulate(options)
         print(table(measure_or_load(options), simulated, options.scenarios))

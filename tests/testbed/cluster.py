@@ -5,7 +5,9 @@ import socket
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+
+from .hosts import wait
 
 TICK_MS = 1000 / os.sysconf("SC_CLK_TCK")
 
@@ -117,14 +119,6 @@ class Rpc:
             + b"\xa7Payload\xda\x00" + bytes([len(payload)]) + payload + b"\xa8Coalesce\xc2"
         )
         self._take(1)
-
-
-def wait(what: str, check: Callable[[], bool], limit: float = 180) -> None:
-    end = time.monotonic() + limit
-    while not check():
-        if time.monotonic() > end:
-            raise TimeoutError(what)
-        time.sleep(0.05)
 
 
 def cluster(program: str, which: int, size: int, args: Sequence[str] = ()) -> list[Agent]:
