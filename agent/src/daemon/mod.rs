@@ -5,10 +5,12 @@
 //! - `source`, `preflight`: reading the configuration; what would make a start fail
 //! - `addresses`, `network`, `handover`: configured addresses; the host's; restarting when that changes
 //! - `owner`: recognising the files of another node
+//! - `assemble`: building the agent around its node
 //! - `node`, `catalogue`, `http`: starting those parts
 //! - `signals`, `supervisor`, `reaper`, `console`: the surroundings of the process
 
 mod addresses;
+mod assemble;
 mod catalogue;
 mod console;
 mod handover;
