@@ -45,7 +45,7 @@ SECTIONS
         *(.text*clap_builder6output* .text*clap_builder5error* .text*clap_builder..output*)
 
         /* What is asked over RPC and HTTP. */
-        *(.text*serf_runtime4join*)
+        *(.text*serf_runtime6handle4join*)
         *(.text*serf_agent3rpc* .text*serf_agent..rpc* .text*serf_agent4http* .text*serf_agent..http*)
 
         /* Encryption, files, journals, the memberlist wire, queries. */

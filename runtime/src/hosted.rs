@@ -15,20 +15,22 @@ use futures_lite::future::block_on;
 use serf_core::{Action, Instant, Node};
 use tracing::Span;
 
-use crate::adapter::Resolver;
-use crate::assembly::{Addresses, Assembly, Machine, Surroundings};
+use crate::api::error::BindError;
+use crate::api::options::Options;
+use crate::api::stats::SocketCounters;
+pub use crate::api::view::ViewPool;
 use crate::command::Commands;
+pub use crate::command::owner::{Accepted, Owner};
 use crate::driver::dispatcher::Dispatcher;
 use crate::driver::log;
-pub use crate::driver::owner::{Accepted, Owner};
-use crate::error::BindError;
 use crate::handle::Handle;
-use crate::options::Options;
-use crate::portable::NewTasks;
-pub use crate::portable::{ApplicationTask, Clocks};
+pub use crate::platform::clock::Clocks;
+use crate::platform::machine::Machine;
+use crate::platform::resolver::Resolver;
+pub use crate::platform::tasks::ApplicationTask;
+use crate::platform::tasks::NewTasks;
+use crate::start::assembly::{Addresses, Assembly, Surroundings};
 use crate::start::resolve_bind;
-use crate::stats::SocketCounters;
-pub use crate::view::ViewPool;
 
 /// What a simulator gives a node in place of the operating system.
 #[derive(Debug)]

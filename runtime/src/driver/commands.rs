@@ -2,13 +2,13 @@
 
 use serf_core::{CommandError, CommandId, Node, Outcome, StateScope, StateWrites, Status, Tags};
 
+use super::backpressure::Held;
 use super::dispatcher::Dispatcher;
-use super::owner::{Accepted, Owner};
-use crate::backpressure::Held;
+use crate::api::error::CallError;
+use crate::api::query::Answers;
+use crate::api::stats::{SocketCounters, Stats};
+use crate::command::owner::{Accepted, Owner};
 use crate::command::{Call, Command, Kind, Query, Reply};
-use crate::error::CallError;
-use crate::query::Answers;
-use crate::stats::{SocketCounters, Stats};
 
 impl Dispatcher {
     pub(crate) fn command(
@@ -67,7 +67,7 @@ impl Dispatcher {
             Kind::SaveState(reply) => reply.send(self.persistence.save_keys(node)),
             Kind::Refusal(peer, reply) => reply.send(self.refusals.remove(&peer)),
             Kind::Rejection(seed, reply) => reply.send(self.rejections.of_seed(seed, node)),
-            Kind::Pause(pause, reply) => self.alarms.set(now, pause, reply),
+            Kind::Pause(pause, reply) => self.sleepers.set(now, pause, reply),
 
             Kind::KeyringSaved(changes, failure) => {
                 node.keyring_saved(changes, failure.as_deref(), now);
@@ -105,7 +105,7 @@ impl Dispatcher {
     ) {
         let now = self.now;
         let begun = match call {
-            Call::Send(message) => return self.sends.start(message, reply, owner, now),
+            Call::Send(message) => return self.direct.start(message, reply, owner, now),
             Call::Join { seeds, .. } if owner.has_joined(&seeds) => {
                 let contacted = seeds;
                 let failed = Vec::new();

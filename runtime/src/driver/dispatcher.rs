@@ -6,25 +6,25 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use serf_core::{Action, CommandId, Counters, Event, Instant, Node, Outcome};
+use serf_core::{Action, CommandId, Event, Instant, Node, Outcome};
 use tracing::{Level, enabled};
 
-use super::log;
-use super::owner::Owner;
-use crate::admission::{Admission, Rejections};
-use crate::alarms::Alarms;
-use crate::backpressure::Backpressure;
+use super::backpressure::Backpressure;
+use super::direct::DirectCalls;
+use super::log::{self, Log};
+use super::seeds::SeedConfig;
+use super::sleepers::Sleepers;
+use crate::api::admission::{Admission, Rejections};
+use crate::api::end::{self, End, EndError, Ending};
+use crate::api::error::CallError;
+use crate::api::events::{Publisher, message_len};
+use crate::api::query::Queries;
+use crate::api::state::StateViews;
+use crate::api::view::Views;
 use crate::command::Reply;
-use crate::end::{self, End, EndError, Ending};
-use crate::error::CallError;
-use crate::events::{Publisher, message_len};
+use crate::command::owner::Owner;
 use crate::persistence::Persistence;
-use crate::query::Queries;
-use crate::recorder::Recorder;
-use crate::seeds::SeedConfig;
-use crate::sends::Sends;
-use crate::state::StateViews;
-use crate::view::Views;
+use crate::persistence::recorder::Recorder;
 
 /// How long a stopping node waits for pending writes.
 const FILES: Duration = Duration::from_secs(2);
@@ -41,14 +41,14 @@ pub(crate) struct Dispatcher {
     pub(super) calls: BTreeMap<CommandId, Reply<Result<Outcome, CallError>>>,
     /// Each peer's reason for refusing a stream, for the errors of joins.
     pub(super) refusals: BTreeMap<SocketAddr, String>,
-    pub(super) sends: Sends,
+    pub(super) direct: DirectCalls,
     /// True while the node refuses direct messages.
     messages_paused: bool,
     pub(super) queries: Queries,
     pub(super) backpressure: Backpressure,
     pub(crate) admission: Option<Admission>,
     pub(super) rejections: Rejections,
-    pub(super) alarms: Alarms,
+    pub(super) sleepers: Sleepers,
     pub(super) publisher: Publisher,
     pub(crate) views: Views,
     pub(super) states: StateViews,
@@ -56,11 +56,8 @@ pub(crate) struct Dispatcher {
     pub(crate) recorder: Recorder,
     pub(crate) stopping: bool,
     pub(crate) seeds: SeedConfig,
-    /// True while the node dials the members of its snapshot.
-    pub(super) rejoining: bool,
     pub(super) joins: u64,
-    pub(super) next_redial_log: Instant,
-    pub(super) logged: Counters,
+    pub(super) log: Log,
     /// Dropped last, because that signals the end.
     ending: Ending,
 }
@@ -73,13 +70,13 @@ impl Dispatcher {
             now,
             calls: BTreeMap::new(),
             refusals: BTreeMap::new(),
-            sends: Sends::default(),
+            direct: DirectCalls::default(),
             messages_paused: false,
             queries: Queries::default(),
             backpressure: Backpressure::default(),
             admission: None,
             rejections: Rejections::default(),
-            alarms: Alarms::default(),
+            sleepers: Sleepers::default(),
             publisher,
             views: Views::default(),
             states: StateViews::default(),
@@ -87,10 +84,8 @@ impl Dispatcher {
             recorder: Recorder::default(),
             stopping: false,
             seeds: SeedConfig::default(),
-            rejoining: false,
             joins: 0,
-            next_redial_log: Instant::ZERO,
-            logged: Counters::default(),
+            log: Log::new(),
             ending,
         };
         (dispatcher, end)
@@ -98,7 +93,7 @@ impl Dispatcher {
 
     /// Dials the members of the snapshot, if there are any.
     pub(crate) fn rejoin(&mut self, node: &mut Node) {
-        self.rejoining = node.rejoin(self.now).is_ok();
+        self.log.rejoining = node.rejoin(self.now).is_ok();
     }
 
     /// Begins a wake-up. Everything until the next call happens at `now`.
@@ -111,9 +106,9 @@ impl Dispatcher {
 
     /// Wakes the sleepers whose time has come.
     pub(crate) fn tick(&mut self, node: &Node) {
-        self.alarms.fire(self.now);
+        self.sleepers.fire(self.now);
         if enabled!(Level::DEBUG) {
-            self.log_drops(node);
+            self.log.drops(node);
         }
     }
 
@@ -200,10 +195,10 @@ impl Dispatcher {
             let own = node.local().addr();
             self.joins += u64::from(contacted.iter().any(|addr| *addr != own));
         }
-        match self.calls.remove(&id).or_else(|| self.sends.finish(id)) {
+        match self.calls.remove(&id).or_else(|| self.direct.finish(id)) {
             Some(reply) => reply.send(Ok(outcome)),
-            None if self.rejoining && matches!(outcome, Outcome::Join { .. }) => {
-                self.end_rejoin(&outcome, node);
+            None if self.log.rejoining && matches!(outcome, Outcome::Join { .. }) => {
+                self.log.end_rejoin(&outcome, node);
             }
             // No caller waits for the delivery of a reply, or for a simulator's own command.
             None => {}
@@ -212,7 +207,7 @@ impl Dispatcher {
 
     /// Lets waiting callers proceed, for a drained node. If this returns `true`, drain it again.
     pub(crate) fn release(&mut self, owner: &mut dyn Owner) -> bool {
-        self.backpressure.release(owner, self.now) || self.sends.release(owner, self.now)
+        self.backpressure.release(owner, self.now) || self.direct.release(owner, self.now)
     }
 
     /// Ends a wake-up, for a drained node. Returns when to wake up again at the latest.
@@ -221,13 +216,13 @@ impl Dispatcher {
         self.views.share();
         let save = self.persistence.settled(node, self.now);
         self.recorder.settled(node, self.now);
-        let deadlines = [self.alarms.next(), self.sends.next_timeout(), save];
+        let deadlines = [self.sleepers.next(), self.direct.next_timeout(), save];
         deadlines.into_iter().flatten().min()
     }
 
     /// Returns `true` if any input to the node may let a caller or a sender proceed.
     pub(crate) fn is_waiting(&self) -> bool {
-        self.messages_paused || self.backpressure.is_waiting() || self.sends.is_waiting()
+        self.messages_paused || self.backpressure.is_waiting() || self.direct.is_waiting()
     }
 
     /// Records that the node has stopped in order, unless another reason came first.

@@ -2,10 +2,8 @@
 
 use std::net::SocketAddr;
 
-use serf_core::{Event, Name, Node, Outcome, Status};
+use serf_core::{Counters, Event, Instant, Name, Node, Outcome, Status};
 use tracing::{Span, debug, error, error_span, info, warn};
-
-use super::dispatcher::Dispatcher;
 
 /// The documented target, independent of this module's path.
 const TARGET: &str = "serf_runtime::driver";
@@ -22,18 +20,35 @@ fn name_at(node: &Node, addr: SocketAddr, status: Status) -> Option<Name> {
     Some(known.name().clone())
 }
 
-impl Dispatcher {
+/// What has been logged, for the lines that depend on earlier ones.
+#[derive(Debug)]
+pub(super) struct Log {
+    /// True until the join of the snapshot's members has ended.
+    pub(super) rejoining: bool,
+    next_redial: Instant,
+    logged: Counters,
+}
+
+impl Log {
+    pub(super) fn new() -> Self {
+        Self {
+            rejoining: false,
+            next_redial: Instant::ZERO,
+            logged: Counters::default(),
+        }
+    }
+
     /// Logs a dial to a failed member in HashiCorp's words; after the rejoin, once per
     /// `reconnect_interval`.
-    pub(super) fn log_retry(&mut self, addr: SocketAddr, node: &Node) {
-        let is_due = self.rejoining || self.next_redial_log <= self.now;
+    pub(super) fn retry(&mut self, addr: SocketAddr, node: &Node, now: Instant) {
+        let is_due = self.rejoining || self.next_redial <= now;
         let Some(Some(name)) = is_due.then(|| name_at(node, addr, Status::Failed)) else {
             return;
         };
         if self.rejoining {
             info!(target: "serf", "Attempting re-join to previously known node: {name}: {addr}");
         } else {
-            self.next_redial_log = self.now + node.params().reconnect_interval;
+            self.next_redial = now + node.params().reconnect_interval;
             info!(target: "serf", "attempting reconnect to {name} {addr}");
         }
     }
@@ -59,7 +74,7 @@ impl Dispatcher {
     }
 
     /// Logs what the node has dropped or refused since the previous call.
-    pub(super) fn log_drops(&mut self, node: &Node) {
+    pub(super) fn drops(&mut self, node: &Node) {
         let current = *node.counters();
         if current == self.logged {
             return;

@@ -6,10 +6,10 @@ use futures_lite::future::{block_on, poll_once};
 use serf_core::{Config, Event, Identity, Name, Outcome};
 
 use super::*;
+use crate::api::end::End;
+use crate::api::error::{CallError, Stopped};
+use crate::api::events::{self, Events};
 use crate::command::{self, Call, CommandSender, Commands, Reply};
-use crate::end::End;
-use crate::error::{CallError, Stopped};
-use crate::events::{self, Events};
 
 struct Bench {
     driver: Driver,

@@ -14,7 +14,7 @@ use io::ErrorKind::{
 
 use super::*;
 use crate::adapter::{Listener, Resolver, Started, Stream, Task, start};
-use crate::options::Options;
+use crate::api::options::Options;
 use crate::{Config, Handle};
 
 /// Linux's EMSGSIZE and ENOBUFS, which have no `ErrorKind`.

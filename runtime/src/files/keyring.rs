@@ -1,6 +1,7 @@
 //! The keyring file: a JSON array of keys in base64, the primary first.
 
-use std::path::Path;
+use std::hash::{BuildHasher as _, RandomState};
+use std::path::{Path, PathBuf};
 
 use serf_core::keyring::{Key, Keyring};
 use zeroize::Zeroizing;
@@ -40,4 +41,38 @@ pub fn save_keyring(path: &Path, keyring: &Keyring) -> Result<(), FileError> {
     let mut json = Zeroizing::new(Vec::with_capacity(64 * (texts.len() + 1)));
     serde_json::to_writer_pretty(&mut *json, &texts).expect("texts are always JSON");
     save(subject, &json)
+}
+
+/// A keyring file and a hash of its last known keys.
+///
+/// Comparing with the keys in use would not do: after a failed write, a reload would undo a rotation.
+#[derive(Debug)]
+pub(crate) struct StoredKeys {
+    path: PathBuf,
+    hasher: RandomState,
+    hash: Option<u64>,
+}
+
+impl StoredKeys {
+    pub(crate) fn new(path: PathBuf, keys: Option<&Keyring>) -> Self {
+        let hasher = RandomState::new();
+        let hash = keys.map(|keys| hash(&hasher, keys));
+        Self { path, hasher, hash }
+    }
+
+    pub(crate) fn save(&mut self, keys: &Keyring) -> Result<(), FileError> {
+        save_keyring(&self.path, keys)?;
+        self.hash = Some(hash(&self.hasher, keys));
+        Ok(())
+    }
+
+    pub(crate) fn load_if_changed(&mut self) -> Result<Option<Keyring>, FileError> {
+        let keys = load_keyring(&self.path)?;
+        let before = self.hash.replace(hash(&self.hasher, &keys));
+        Ok((before != self.hash).then_some(keys))
+    }
+}
+
+fn hash(hasher: &RandomState, keys: &Keyring) -> u64 {
+    hasher.hash_one(keys.keys().iter().map(Key::as_bytes).collect::<Vec<_>>())
 }

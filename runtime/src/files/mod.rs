@@ -21,6 +21,7 @@ use serf_core::keyring::KeyringError;
 
 pub use journal::JournalLimits;
 pub(crate) use journal::{JournalWriter, Lost};
+pub(crate) use keyring::StoredKeys;
 pub use keyring::{load_keyring, save_keyring};
 pub use small::{load_json, load_text, save_json};
 pub use snapshot::{SnapshotStatus, SnapshotWriter};

@@ -9,8 +9,7 @@ use serf_core::keyring::Keyring;
 use tracing::error;
 
 use crate::command::{Kind, WeakCommandSender};
-use crate::files::{FileError, Writing};
-use crate::reload::StoredKeys;
+use crate::files::{FileError, StoredKeys, Writing};
 use crate::threads::{lock, spawn};
 
 /// The number of changes that a saved keyring includes, and the error if saving failed.

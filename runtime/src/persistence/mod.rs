@@ -4,10 +4,12 @@
 //!
 //! - `cursors`, `keys`: the node's tables in the store
 //! - `keyring`: the keyring file
+//! - `recorder`: the journal
 
 mod cursors;
 mod keyring;
 mod keys;
+pub(crate) mod recorder;
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -22,9 +24,8 @@ pub(crate) use self::keyring::KeyringFile;
 use self::keyring::KeyringSaved;
 use self::keys::Keys;
 use crate::files::{
-    FileError, SnapshotStatus, SnapshotWriter, Store, StoreStatus, Transaction, Writing,
+    FileError, SnapshotStatus, SnapshotWriter, Store, StoreStatus, StoredKeys, Transaction, Writing,
 };
-use crate::reload::StoredKeys;
 
 /// How often clocks and keys are saved.
 const SAVE_INTERVAL: Duration = Duration::from_millis(500);

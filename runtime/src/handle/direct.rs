@@ -1,0 +1,117 @@
+//! The handle's methods for messages, requests and replies to one member.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serf_core::{Node, Outcome, Request};
+
+use super::Handle;
+use crate::api::error::{CallError, RequestError, SendError};
+use crate::command::owner::Accepted;
+use crate::command::{Call, Message};
+
+impl Handle {
+    /// Sends a message of up to 8 MiB to one member and waits for the acknowledgement.
+    ///
+    /// The member receives it once as [`Event::Message`](serf_core::Event::Message). Up to 16 KiB
+    /// go over UDP, and a larger message uses a TCP connection. Concurrent messages may
+    /// arrive in any order.
+    ///
+    /// `Ok` means that the message is queued for the member's application and will not be evicted;
+    /// see [`Events`](crate::Events).
+    ///
+    /// 256 messages and requests can be in flight to a member, and further ones wait for a slot, in order. If
+    /// you drop the future, the message is cancelled as soon as another needs its slot.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.send("web-2", b"take over shard 7").await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails if:
+    ///
+    /// - the member is unknown, has failed or has left;
+    /// - the member does not support direct messages (HashiCorp's agents and version 0.1.0);
+    /// - the payload is too large;
+    /// - the member has too many unread messages;
+    /// - no acknowledgement arrives, or the member is marked as failed or leaves first;
+    /// - the node is leaving or has stopped.
+    pub async fn send(&self, member: &str, payload: &[u8]) -> Result<(), SendError> {
+        match self.send_direct(member, payload, None).await? {
+            Outcome::Sent(result) => result.map_err(SendError::Unacknowledged),
+            _ => unreachable!("a message ends with its own kind of outcome"),
+        }
+    }
+
+    /// Sends a request to one member and waits up to `timeout` for its reply.
+    ///
+    /// The member's subscriptions to [`EventFilter::Requests`](crate::EventFilter::Requests) receive it
+    /// once. Requests and replies have the transport and the limits of [`send`](Self::send). The timeout
+    /// includes any wait for a slot.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
+    /// let value = node.request("cache-2", b"user:42", std::time::Duration::from_secs(1)).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails for the same reasons as `send`, at the timeout, and if the member has no such subscription or
+    /// runs version 0.1.2 or older.
+    pub async fn request(
+        &self,
+        member: &str,
+        payload: &[u8],
+        timeout: Duration,
+    ) -> Result<Arc<[u8]>, RequestError> {
+        match self.send_direct(member, payload, Some(timeout)).await? {
+            Outcome::Replied(result) => result.map_err(RequestError::Unanswered),
+            _ => unreachable!("a request ends with its own kind of outcome"),
+        }
+    }
+
+    /// Replies to a request, without waiting for delivery. The requester takes the first reply, and
+    /// ignores a late one.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) {
+    /// use serf_runtime::{Event, EventFilter};
+    /// let mut requests = node.subscribe([EventFilter::Requests]);
+    /// while let Some(Ok(Event::Request(request))) = requests.next().await {
+    ///     if let Err(error) = node.reply(&request, b"pong").await {
+    ///         eprintln!("cannot reply to {}: {error}", request.from);
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Fails if the payload is too large, the requester has failed or left, 512 replies to it are in flight,
+    /// or the node has stopped.
+    pub async fn reply(&self, request: &Request, payload: &[u8]) -> Result<(), CallError> {
+        let bytes = payload.len();
+        let request = request.clone();
+        let payload = payload.to_owned();
+        let reply = move |node: &mut Node, now| node.reply(&request, Some(&payload), now);
+        let sent = self.submit(Accepted::Exchange { bytes }, reply);
+        Ok(sent.await?.map(drop)?)
+    }
+
+    async fn send_direct(
+        &self,
+        member: &str,
+        payload: &[u8],
+        timeout: Option<Duration>,
+    ) -> Result<Outcome, CallError> {
+        let member = member.to_owned();
+        let payload = payload.to_owned();
+        self.call(Call::Send(Message {
+            member,
+            payload,
+            timeout,
+        }))
+        .await
+    }
+}

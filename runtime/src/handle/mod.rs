@@ -1,0 +1,156 @@
+//! What an application calls. A method queues a command for the node and awaits the reply.
+//!
+//! This file has the node's identity and its end, and each other file has the methods for one subject.
+
+mod direct;
+mod events;
+mod join;
+mod keys;
+mod members;
+mod state;
+mod tasks;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use async_channel::Sender;
+use serf_core::{Instant, Name, Node, Outcome};
+
+pub use self::join::Joined;
+pub use self::keys::ReloadError;
+pub use self::members::{Left, Spread};
+pub use self::tasks::{Spawned, TimeoutError};
+use crate::api::end::{End, EndError};
+use crate::api::error::{CallError, Stopped};
+use crate::api::events::Subscriptions;
+use crate::api::stats::Stats;
+use crate::command::owner::Accepted;
+use crate::command::{Call, CommandSender, Kind, Reply};
+use crate::platform::clock::Clocks;
+use crate::platform::machine::Machine;
+use crate::platform::random::Random;
+use crate::platform::resolver::Resolver;
+use crate::platform::tasks::ApplicationTask;
+
+/// A handle to a running node. Clones are cheap and refer to the same node.
+///
+/// Dropping the last handle stops the node like [`Handle::shutdown`], and peers see it fail. Call
+/// [`Handle::leave`] first to leave gracefully.
+///
+/// Unless noted otherwise, dropping a method's future discards the result but does not undo the
+/// operation.
+#[derive(Debug, Clone)]
+pub struct Handle {
+    pub(crate) shared: Arc<Shared>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) name: Name,
+    pub(crate) machine: Machine,
+    pub(crate) bind_addr: SocketAddr,
+    pub(crate) advertise_addr: SocketAddr,
+    /// True if the advertised address was selected automatically.
+    pub(crate) advertise_chosen: bool,
+    pub(crate) sender: CommandSender,
+    pub(crate) tasks: Sender<ApplicationTask>,
+    pub(crate) subscriptions: Subscriptions,
+    pub(crate) end: End,
+    pub(crate) resolver: Resolver,
+    pub(crate) clocks: Arc<dyn Clocks>,
+    pub(crate) random: Random,
+    pub(crate) has_admission_rule: bool,
+}
+
+impl Handle {
+    pub(crate) fn new(shared: Shared) -> Self {
+        Self {
+            shared: Arc::new(shared),
+        }
+    }
+
+    /// Returns the node's name.
+    #[must_use]
+    pub fn name(&self) -> &Name {
+        &self.shared.name
+    }
+
+    /// Returns the bound address, including the assigned port if port 0 was requested.
+    #[must_use]
+    pub fn bind_addr(&self) -> SocketAddr {
+        self.shared.bind_addr
+    }
+
+    /// Returns the address advertised to other members.
+    #[must_use]
+    pub fn advertise_addr(&self) -> SocketAddr {
+        self.shared.advertise_addr
+    }
+
+    /// Returns the node's current statistics.
+    ///
+    /// # Errors
+    /// Fails if the node has stopped.
+    pub async fn stats(&self) -> Result<Stats, Stopped> {
+        self.invoke(Kind::Stats).await
+    }
+
+    /// Stops the node without leaving, so peers see it fail. Its sockets are closed when this
+    /// returns. Has no effect on a stopped node.
+    pub async fn shutdown(&self) {
+        if self.shared.sender.send(Kind::Shutdown).await.is_ok() {
+            self.stopped().await;
+        }
+    }
+
+    /// Waits until the node has stopped. Use [`ended`](Self::ended) to get the reason.
+    pub async fn stopped(&self) {
+        let _ = self.ended().await;
+    }
+
+    /// Waits until the node has stopped. Returns `Ok` after a leave or shutdown.
+    ///
+    /// # Errors
+    /// Fails if the node stopped unexpectedly, usually after losing a name conflict. The program
+    /// should exit with this error rather than restart the node with the same options.
+    pub async fn ended(&self) -> Result<(), EndError> {
+        self.shared.end.wait().await
+    }
+
+    /// Sends a command and waits for its reply.
+    pub(crate) async fn invoke<T>(
+        &self,
+        kind: impl FnOnce(Reply<T>) -> Kind,
+    ) -> Result<T, Stopped> {
+        self.shared.sender.invoke(kind).await
+    }
+
+    /// Runs `call` on the event loop and returns its result.
+    pub(crate) async fn with_node<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Node, Instant) -> T + Send + Sync + 'static,
+    ) -> Result<T, Stopped> {
+        let command = |reply: Reply<T>| Kind::with_node(|node, now| reply.send(call(node, now)));
+        self.invoke(command).await
+    }
+
+    /// Like [`with_node`](Self::with_node), and reports the call to the node's owner as `command`.
+    pub(crate) async fn submit<T: Send + 'static>(
+        &self,
+        command: Accepted<'static>,
+        call: impl FnOnce(&mut Node, Instant) -> T + Send + Sync + 'static,
+    ) -> Result<T, Stopped> {
+        let kind = |reply: Reply<T>| {
+            Kind::with_owner(move |owner, now| {
+                let result = call(owner.node(), now);
+                owner.accepted(command);
+                reply.send(result);
+            })
+        };
+        self.invoke(kind).await
+    }
+
+    pub(crate) async fn call(&self, call: Call) -> Result<Outcome, CallError> {
+        self.invoke(|reply| Kind::Call(call, reply)).await?
+    }
+}
