@@ -192,7 +192,8 @@ fn write_report(
     world: &World,
 ) -> Result<(), Failure> {
     let repeat = serf_runtime::testing::command(report.seed);
-    let page = serf_sim_cli::report_page("service", scenario, report, world, &repeat);
+    let page =
+        serf_sim_report::Page::new("service", scenario, report, world.find_check(), &repeat).html();
     std::fs::write(path, page).map_err(|error| {
         world.failure(
             "the report is written",

@@ -4,7 +4,6 @@ mod findings;
 mod lifeguard;
 mod load;
 mod membership;
-mod plot;
 mod repair;
 
 use std::collections::BTreeMap;
@@ -12,14 +11,14 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::json;
 use serf_sim::scenario::{Cluster, Report, quantile};
+use serf_sim_report::table::percentile;
+use serf_sim_report::table::{TOO_FEW, seconds, table};
+use serf_sim_report::{Samples, distributions};
 
 use crate::arguments::{bench_seeds, count, jobs, pair, pairs_text};
-use crate::distribution::percentile;
 use crate::gate::{self, Gate, Subject};
-use crate::page::{Samples, distributions};
 use crate::pool::{Limits, run_all};
 use crate::source::{check_writable, parse, write};
-use crate::table::{TOO_FEW, seconds, table};
 use crate::{BadInput, Verdict};
 
 pub(crate) use findings::Findings;

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use serde::Serialize;
 use serf_sim::scenario::{Report, TAIL};
+use serf_sim_report::table::{TOO_FEW, heading, optional, table};
 
 use crate::arguments::{jobs, pair, seeds};
 use crate::distribution::{Distribution, Numbers, share};
@@ -16,7 +17,6 @@ use crate::pool::{Limits, run_all};
 use crate::results::Results;
 use crate::source::{Scenarios, Source, check_writable};
 use crate::stored::{Stored, any};
-use crate::table::{TOO_FEW, heading, optional, table};
 use crate::{BadInput, Verdict, interrupt};
 
 /// Compares two scenarios, or two results of `run --json` or `explore --json`

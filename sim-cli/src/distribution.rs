@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serf_sim::scenario::{Report, TAIL, quantile};
-
-use crate::table::rank;
+use serf_sim::scenario::{Report, TAIL};
+use serf_sim_report::table::{rank, resolves};
 
 /// A count that a report has only if it is not zero.
 const REFUSED: &str = "events refused";
@@ -66,17 +65,6 @@ fn bucket(value: f64) -> u64 {
         false => 10_u64.pow(thousandths.max(1).ilog10().saturating_sub(4)),
     };
     thousandths.saturating_add(unit / 2) / unit * unit
-}
-
-/// Returns `true` if so many samples say anything about a quantile: the 99th percentile of fewer than
-/// 100 is just their maximum.
-pub(crate) fn resolves(samples: u64, share: f64) -> bool {
-    share <= 0.5 || share >= 1.0 || samples >= (1.0 / (1.0 - share)).round() as u64
-}
-
-/// Returns a quantile of the values, if they resolve it.
-pub(crate) fn percentile(values: &[f64], share: f64) -> Option<f64> {
-    quantile(values, share).filter(|_| resolves(values.len() as u64, share))
 }
 
 impl Distribution {
@@ -269,6 +257,8 @@ pub(crate) fn share(seeds: u64, of: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serf_sim_report::table::percentile;
+
     use super::*;
 
     #[test]

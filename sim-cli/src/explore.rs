@@ -112,6 +112,6 @@ fn print_requirements(scenarios: &Scenarios) {
     };
     outln!("\nrequirements of each seed:");
     for what in trial.requirements() {
-        outln!("  {}", crate::table::heading(&what));
+        outln!("  {}", serf_sim_report::table::heading(&what));
     }
 }

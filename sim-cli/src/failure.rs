@@ -5,8 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serf_sim::scenario::{Report, Trial, Wrong};
-
-use crate::table::heading;
+use serf_sim_report::table::heading;
 
 /// How many of the latest faults are named.
 const FAULTS: usize = 5;

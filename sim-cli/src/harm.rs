@@ -1,22 +1,9 @@
 //! What the users of a cluster would have suffered. Summaries lead with it, also if a run passed.
 
-use serf_sim::scenario::Report;
+use serf_sim_report::harm::NO_AGREEMENT;
+use serf_sim_report::table::{HARMS, heading, number};
 
 use crate::distribution::Numbers;
-use crate::table::{HARMS, heading, number};
-
-const NO_AGREEMENT: &str = "views did not agree between the last fault and the end";
-
-/// Returns one line for each harm in a run.
-pub(crate) fn of_run(report: &Report) -> Vec<String> {
-    let counted = HARMS.iter().filter_map(|name| {
-        let count = report.tally(name).filter(|count| *count > 0)?;
-        Some(format!("{}: {count}", heading(name)))
-    });
-    let disagreed = report.held() && report.converged_after.is_none();
-    let disagreed = disagreed.then(|| NO_AGREEMENT.to_owned());
-    counted.chain(disagreed).collect()
-}
 
 /// Returns one line for each harm in any seed.
 pub(crate) fn of_sweep(numbers: &Numbers) -> Vec<String> {

@@ -57,7 +57,7 @@ fn xml(suite: &str, cases: &[Case]) -> String {
 
 fn escaped(text: &str) -> String {
     // XML cannot represent the other control characters.
-    crate::page::escaped(text).replace(|c: char| c.is_control() && c != '\n', "?")
+    serf_sim_report::html::escaped(text).replace(|c: char| c.is_control() && c != '\n', "?")
 }
 
 #[cfg(test)]

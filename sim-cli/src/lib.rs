@@ -1,10 +1,11 @@
 //! `serf-sim`: runs, explores, shrinks and compares simulated Serf clusters.
 //!
-//! The `serf-sim` library does the simulation. This crate adds files, the terminal and real time.
+//! The `serf-sim` library does the simulation, and `serf-sim-report` renders it.
+//! This crate adds files, the terminal and real time.
 //!
 //! Each command has its own module. `source` loads scenarios, `pool` runs simulations in parallel,
 //! `results` holds mergeable results, `gate` compares them with a baseline, `conclusion` reports the
-//! verdict, `failure` and `harm` explain it, `page` renders reports, and `resources` watches the memory.
+//! verdict, `failure` and `harm` explain it, and `resources` watches the memory.
 
 #![forbid(unsafe_code)]
 // The standard macros panic on a closed pipe; use those in `output`.
@@ -15,7 +16,6 @@ mod output;
 
 mod arguments;
 mod bench;
-mod beside;
 mod compare;
 mod conclusion;
 mod coverage;
@@ -30,7 +30,6 @@ mod list;
 mod live;
 mod log;
 mod merge;
-mod page;
 mod pool;
 mod postmortem;
 mod ready;
@@ -43,7 +42,6 @@ mod shrink;
 mod source;
 mod stored;
 mod sweep;
-mod table;
 mod trace;
 mod tune;
 
@@ -51,8 +49,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use serf_sim::World;
-use serf_sim::chronicle::Chronicle;
 use serf_sim::scenario::{Report, Trial};
+use serf_sim_report::Page;
 
 /// Simulates Serf clusters in virtual time. Every run is reproducible from its seed.
 ///
@@ -110,8 +108,8 @@ impl Verdict {
 #[derive(Debug)]
 struct BadInput(String);
 
-/// Renders the page of `serf-sim run --report`, for `serf-sim-runtime`. `repeat` is the command that
-/// repeats the run. The charts come from the world's [`Chronicle`].
+/// Renders the page of `serf-sim run --report`. `repeat` is the command that
+/// repeats the run. The charts come from the world's chronicle.
 #[doc(hidden)]
 #[must_use]
 pub fn report_page(
@@ -121,16 +119,7 @@ pub fn report_page(
     world: &World,
     repeat: &str,
 ) -> String {
-    let empty = Chronicle::default();
-    let page = page::Page {
-        name,
-        scenario,
-        report,
-        chronicle: world.find_check().unwrap_or(&empty),
-        repeat,
-        beside: None,
-    };
-    page.html()
+    Page::new(name, scenario, report, world.find_check(), repeat).html()
 }
 
 /// Runs the command.

@@ -7,11 +7,11 @@ use serf_core::journal::{DamageKind, HEADER, Reader};
 use serf_core::keyring::Key;
 use serf_core::{BUILD, Instant};
 use serf_sim::replay::{Replay, Step, Stop, describe};
+use serf_sim_report::table::columns;
 
 use crate::arguments::time;
 use crate::output::json;
 use crate::source::decoded;
-use crate::table::columns;
 use crate::{BadInput, Verdict, interrupt};
 
 /// Replays a node's journal and verifies every action

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serf_sim::scenario::{Report, TAIL};
+use serf_sim_report::table::{TOO_FEW, heading, optional, table};
 
 use crate::coverage::Coverage;
 use crate::distribution::{Numbers, share};
@@ -11,7 +12,6 @@ use crate::failure::Failed;
 use crate::gate::{Comparison, Subject};
 use crate::harm;
 use crate::seeds::{Part, Seeds};
-use crate::table::{TOO_FEW, heading, optional, print_checks, table};
 
 /// The format version. Version 1 had no such field, and counted a false positive only if neither
 /// node had had a fault in the previous minute.
@@ -221,6 +221,16 @@ impl Results {
         }
         outln!("frequency and distribution over {} seeds:", numbers.seeds);
         outln!("{}{TOO_FEW}", table(head, rows));
+    }
+}
+
+/// Prints the counters of each check.
+pub(crate) fn print_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
+    outln!("\ncheck counters:");
+    for (check, tally) in checks {
+        let tally = tally.iter().map(|(what, n)| format!("{n} {what}"));
+        let line = format!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));
+        outln!("{}", heading(&line));
     }
 }
 

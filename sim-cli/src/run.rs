@@ -8,18 +8,19 @@ use serf_sim::World;
 use serf_sim::check::Check;
 use serf_sim::chronicle::Chronicle;
 use serf_sim::scenario::{Report, TAIL, Trial};
+use serf_sim_report::Page;
+use serf_sim_report::beside::{Beside, caveat};
+use serf_sim_report::harm::of_run;
+use serf_sim_report::table::{
+    TOO_FEW, columns, heading, number, optional, percentile, rank, seconds, table,
+};
 
 use crate::arguments::{count, pair, pairs_text, seed};
-use crate::beside::{Beside, caveat};
-use crate::distribution::percentile;
 use crate::failure::{Failed, repeat};
 use crate::output::print_json;
-use crate::page::Page;
 use crate::resources::Resources;
+use crate::results::print_checks;
 use crate::source::{Source, check_writable, options, write};
-use crate::table::{
-    TOO_FEW, columns, heading, number, optional, print_checks, rank, seconds, table,
-};
 use crate::trace::{self, TraceFile};
 use crate::{BadInput, Verdict, harm, interrupt, stored};
 
@@ -151,17 +152,11 @@ fn write_page(
     world: &World,
     beside: Option<&Beside>,
 ) -> Result<(), BadInput> {
-    // A world that could not be built has no checks.
-    let empty = Chronicle::default();
     let arguments = source.arguments() + beside.map_or("", |it| &it.arguments);
-    let page = Page {
-        name: source.scenario.as_deref().unwrap_or("drawn"),
-        scenario,
-        report,
-        chronicle: world.find_check().unwrap_or(&empty),
-        repeat: &repeat(&arguments, report.seed),
-        beside,
-    };
+    let name = source.scenario.as_deref().unwrap_or("drawn");
+    let repeat = repeat(&arguments, report.seed);
+    let mut page = Page::new(name, scenario, report, world.find_check(), &repeat);
+    page.beside = beside;
     write(path, &page.html())
 }
 
@@ -187,7 +182,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
         outln!("{}", report.about);
     }
     outln!("{}\n", heading(&report.to_string()));
-    out!("{}", harm::paragraph(&harm::of_run(report)));
+    out!("{}", harm::paragraph(&of_run(report)));
     // The speed is not deterministic, so it is only shown on a terminal.
     if std::io::stderr().is_terminal() {
         let speed = report.simulated * report.nodes as f64 / took.max(1e-9);

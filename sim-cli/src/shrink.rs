@@ -40,7 +40,10 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
             args.seed
         )));
     };
-    errln!("it fails with: {}", crate::table::heading(&wrong.expected));
+    errln!(
+        "it fails with: {}",
+        serf_sim_report::table::heading(&wrong.expected)
+    );
     let bar = ProgressBar::new_spinner();
     let failure = |candidate: &scenario::Trial| {
         bar.tick();

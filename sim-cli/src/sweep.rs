@@ -5,15 +5,15 @@ use std::ops::Range;
 
 use serde::Serialize;
 use serf_sim::scenario::TAIL;
+use serf_sim_report::table::{TOO_FEW, heading, is_named, optional, rank, table};
+use serf_sim_report::{Variation, variations};
 
 use crate::arguments::{jobs, seeds, values};
 use crate::distribution::{Distribution, Numbers, share};
 use crate::failure::{Failed, repeat};
 use crate::output::print_json;
-use crate::page::{Variation, variations};
 use crate::pool::{Limits, run_all};
 use crate::source::{Scenarios, Source, check_writable, write};
-use crate::table::{TOO_FEW, heading, is_named, optional, rank, table};
 use crate::{BadInput, Verdict};
 
 /// Runs a scenario with several values of a key, over many seeds

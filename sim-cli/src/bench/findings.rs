@@ -2,12 +2,12 @@
 
 use serde::Serialize;
 use serf_sim::scenario::Report;
+use serf_sim_report::table::heading;
 
 use super::Args;
 use crate::gate::{Comparison, Gate, Measurements};
 use crate::junit::{self, Case};
 use crate::output::print_json;
-use crate::table::heading;
 use crate::{BadInput, Verdict, interrupt};
 
 /// What a benchmark has found, besides the rows of its table.

@@ -6,14 +6,14 @@ use std::time::Duration;
 use serde::Serialize;
 use serf_sim::lifeguard::{Anomaly, Experiment, Outcome, Variant};
 use serf_sim::scenario::quantile;
+use serf_sim_report::distributions;
+use serf_sim_report::table::percentile;
+use serf_sim_report::table::{seconds, table};
 
 use super::{Args, Findings, check_nodes};
-use crate::distribution::percentile;
 use crate::gate::Gate;
-use crate::page::distributions;
 use crate::pool::{Limits, Stop, spread};
 use crate::source::write;
-use crate::table::{seconds, table};
 use crate::{BadInput, Verdict};
 
 /// Options of `bench lifeguard`.

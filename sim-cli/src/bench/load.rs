@@ -4,15 +4,14 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serf_sim::scenario::{Load, LoadResult, Span, Trial, quantile};
+use serf_sim_report::chart::plot::{Plot, Point};
+use serf_sim_report::table::{number, resolves, table};
 
-use super::plot::{Plot, Point};
 use super::{Args, Findings, check_nodes};
 use crate::arguments::{count, time};
-use crate::distribution::resolves;
 use crate::gate::Gate;
 use crate::pool::{Limits, Stop, spread};
 use crate::source::{parse, write};
-use crate::table::{number, table};
 use crate::{BadInput, Verdict};
 
 /// The most events of one run, which keeps a record of each.

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serf_sim::scenario::{Report, quantile};
+use serf_sim_report::chart::plot::{Plot, Point};
+use serf_sim_report::table::{optional, table};
 
-use super::plot::{Plot, Point};
 use super::{Args, Findings, check_nodes, with};
 use crate::gate::Gate;
 use crate::resources::Resources;
 use crate::source::{Source, write};
-use crate::table::{optional, table};
 use crate::{BadInput, Verdict, interrupt};
 
 const CHURN: &str = r#"work.0={every="500ms", until="60s", churn={nodes="all", away="10s"}}"#;

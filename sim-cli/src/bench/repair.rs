@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 use serf_sim::scenario::{Missed, quantile};
+use serf_sim_report::table::{optional, table};
 
 use super::load::{measure, trial};
 use super::{Args, Findings, with};
 use crate::gate::Gate;
-use crate::table::{optional, table};
 use crate::{BadInput, Verdict};
 
 #[derive(Serialize)]

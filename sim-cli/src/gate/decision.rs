@@ -4,10 +4,10 @@
 //! with the same seeds. The decision is about the ratio of their means, which also sees a longer tail.
 
 use serde::{Deserialize, Serialize};
+use serf_sim_report::table::number;
 
 use super::baseline::{Entry, QUANTILES, Series};
 use crate::distribution::Sample;
-use crate::table::number;
 
 /// Fewer seeds than this do not show how much a statistic varies.
 const MIN_SEEDS: u64 = 20;

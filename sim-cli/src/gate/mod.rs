@@ -13,12 +13,12 @@ mod tolerance;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serf_sim_report::table::{heading, optional, table};
 
 use crate::BadInput;
 use crate::junit::Case;
 use crate::output::json;
 use crate::source::{check_writable, write};
-use crate::table::{heading, optional, table};
 
 pub(crate) use baseline::Measurements;
 use baseline::{Baseline, Series};

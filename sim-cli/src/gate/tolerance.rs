@@ -1,8 +1,9 @@
 //! `--tolerance`: which statistics are judged, and how strictly.
 
+use serf_sim_report::table::{heading, is_named};
+
 use super::decision::Rule;
 use crate::BadInput;
-use crate::table::{heading, is_named};
 
 /// The tolerance of a statistic that fails only if it is clearly worse.
 const DEFAULT: f64 = 0.1;

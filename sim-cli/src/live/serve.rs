@@ -111,7 +111,7 @@ async fn answer(
 fn file(path: &str) -> Option<(&'static str, &'static str)> {
     Some(match path {
         "/" => (HTML, include_str!("page/index.html")),
-        "/style.css" => (CSS, crate::page::STYLE),
+        "/style.css" => (CSS, serf_sim_report::html::STYLE),
         "/page.css" => (CSS, include_str!("page/page.css")),
         "/backend.js" => (SCRIPT, include_str!("page/backend.js")),
         "/charts.js" => (SCRIPT, include_str!("page/charts.js")),

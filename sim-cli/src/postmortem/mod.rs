@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use serf_core::keyring::Key;
 use serf_sim::postmortem::{Case, Condition, Postmortem, Reproduction, Witness};
+use serf_sim_report::table::{columns, number, table};
 
 use crate::log;
 use crate::replay::load_keys;
 use crate::source::{check_writable, quoted, write};
-use crate::table::{columns, number, table};
 use crate::{BadInput, Verdict};
 
 /// Explains from journals or logs which members were marked as failed, and why

@@ -1,13 +1,13 @@
 //! The report of `serf-sim postmortem`.
 
 use serf_sim::postmortem::{Case, Condition, Postmortem};
+use serf_sim_report::chart::scale::Scale;
+use serf_sim_report::chart::svg::{rect, text, time_axis};
+use serf_sim_report::chart::{RIGHT, WIDE};
+use serf_sim_report::html::{escaped, shell};
 use std::collections::BTreeSet;
 
 use super::{Reconstruction, condition, network, title};
-use crate::page::chart::{RIGHT, WIDE};
-use crate::page::scale::Scale;
-use crate::page::svg::{rect, text, time_axis};
-use crate::page::{escaped, shell};
 
 const ROW: f64 = 26.0;
 

@@ -5,8 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serf_sim::scenario::tune::{Assessment, Basis, Bounds, has_recurring_faults, left_out};
 use serf_sim::scenario::{Trial, quantile};
-
-use crate::table::table;
+use serf_sim_report::table::table;
 
 /// Rates per week below this are all the same to an operator, and beyond what a fit can tell.
 pub(crate) const NEGLIGIBLE: f64 = 1e-3;

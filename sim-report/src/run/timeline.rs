@@ -1,9 +1,9 @@
 //! The timeline of faults and workloads.
 
 use super::Page;
-use super::chart::{LEFT, RIGHT, WIDE};
-use super::scale::Scale;
-use super::svg::{line, rect, text, time_axis};
+use crate::chart::scale::Scale;
+use crate::chart::svg::{failure, line, rect, text, time_axis};
+use crate::chart::{LEFT, RIGHT, WIDE};
 
 /// The maximum number of fault rows.
 const ROWS: usize = 24;
@@ -72,6 +72,7 @@ pub(super) fn faults(page: &Page<'_>) -> String {
         out += &rect(class, (left, top + 4.0), ((right - left).max(4.0), 14.0), 2);
         out += &text("bar", at, top + 15.0, anchor, what);
     }
+    out += &failure(page.failed_at(), x, (0.0, height - 22.0));
     out += &time_axis(x, height - 6.0, "");
     out.push_str("</svg></figure>\n");
     out

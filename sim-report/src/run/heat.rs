@@ -4,13 +4,14 @@ use std::fmt::Write;
 
 use serf_sim::chronicle::Sample;
 
-use super::chart::{LEFT, RIGHT, WIDE};
+use super::Page;
 use super::panels::{shades, time_label};
-use super::scale::{Scale, label};
-use super::svg::{line, rect, text, time_axis};
-use super::{Page, escaped};
+use crate::chart::scale::{Scale, label};
+use crate::chart::svg::{failure, line, rect, text, time_axis};
+use crate::chart::{LEFT, RIGHT, WIDE};
+use crate::html::escaped;
 
-const TOP: f64 = 8.0;
+const TOP: f64 = 16.0;
 const BOTTOM: f64 = 40.0;
 
 /// The minimum size of a coloured cell in SVG units, so that a single one-second false positive
@@ -189,6 +190,7 @@ fn frame(out: &mut String, page: &Page<'_>, x: Scale, y: Scale) {
             *out += &line("edge", (at, at), (y.from, y.to));
         }
     }
+    *out += &failure(page.failed_at(), x, (y.from, y.to));
     *out += &time_axis(x, y.to + 17.0, time_label(page));
     let nodes = page.report.nodes;
     let nodes_scale = Scale::new((0.0, nodes as f64), (y.from, y.to));

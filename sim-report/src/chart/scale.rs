@@ -1,33 +1,43 @@
 //! Axis scales and tick marks.
 
-/// A linear mapping from values to coordinates.
+/// A mapping from values to coordinates.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Scale {
-    pub(crate) low: f64,
-    pub(crate) high: f64,
-    /// The coordinates of the lowest and highest value.
-    pub(crate) from: f64,
-    pub(crate) to: f64,
+pub struct Scale {
+    /// The lowest value.
+    pub low: f64,
+    /// The highest value.
+    pub high: f64,
+    /// The coordinate of the lowest value.
+    pub from: f64,
+    /// The coordinate of the highest value.
+    pub to: f64,
+    pub(super) logarithmic: bool,
 }
 
 impl Scale {
     /// Maps a range of values to a range of coordinates.
-    pub(crate) fn new((low, high): (f64, f64), (from, to): (f64, f64)) -> Self {
+    pub fn new((low, high): (f64, f64), (from, to): (f64, f64)) -> Self {
         Self {
             low,
             high,
             from,
             to,
+            logarithmic: false,
         }
     }
 
-    pub(crate) fn place(self, value: f64) -> f64 {
-        let share = (value - self.low) / (self.high - self.low).max(1e-12);
+    /// Returns the coordinate of a value, which is clamped to the range.
+    pub fn place(self, value: f64) -> f64 {
+        let share = if self.logarithmic {
+            (value.max(self.low) / self.low).log(self.high / self.low)
+        } else {
+            (value - self.low) / (self.high - self.low).max(1e-12)
+        };
         self.from + share.clamp(0.0, 1.0) * (self.to - self.from)
     }
 
     /// Returns about `wanted` round values within the range.
-    pub(crate) fn marks(self, wanted: usize, steps: &[f64]) -> Vec<f64> {
+    pub fn marks(self, wanted: usize, steps: &[f64]) -> Vec<f64> {
         let rough = (self.high - self.low) / wanted.max(1) as f64;
         let step = steps.iter().copied().find(|step| *step >= rough * 0.9);
         let step = step.unwrap_or_else(|| nice(rough));
@@ -38,13 +48,13 @@ impl Scale {
 }
 
 /// Tick intervals for a time axis, in seconds.
-pub(crate) const TIMES: &[f64] = &[
+pub const TIMES: &[f64] = &[
     0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0, 60.0,
     120.0, 300.0, 600.0, 1_800.0, 3_600.0,
 ];
 
 /// Rounds up to the next of 1, 2, 5, 10 and so on.
-pub(crate) fn nice(value: f64) -> f64 {
+pub fn nice(value: f64) -> f64 {
     let power = 10_f64.powf(value.max(1e-9).log10().floor());
     let factors = [1.0, 2.0, 5.0, 10.0];
     let fits = factors.into_iter().find(|f| f * power >= value * 0.999_999);
@@ -52,7 +62,7 @@ pub(crate) fn nice(value: f64) -> f64 {
 }
 
 /// Formats a tick label.
-pub(crate) fn label(value: f64) -> String {
+pub fn label(value: f64) -> String {
     if value.abs() >= 1_000_000.0 {
         return format!("{}M", trimmed(value / 1_000_000.0));
     }
@@ -83,6 +93,7 @@ mod tests {
             high: 480.0,
             from: 50.0,
             to: 500.0,
+            logarithmic: false,
         };
         assert_eq!(
             scale.marks(8, TIMES),

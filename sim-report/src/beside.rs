@@ -5,17 +5,19 @@ use serf_sim::scenario::{Report, Trial};
 use crate::table::{heading, optional, rank, table};
 
 /// The run with the overrides of `--beside`.
-pub(crate) struct Beside {
+pub struct Beside {
     /// The overrides, as they were given.
-    pub(crate) label: String,
+    pub label: String,
     /// The same as options of a command.
-    pub(crate) arguments: String,
-    pub(crate) scenario: Trial,
-    pub(crate) report: Report,
+    pub arguments: String,
+    /// The scenario with the overrides.
+    pub scenario: Trial,
+    /// Its result.
+    pub report: Report,
 }
 
 /// Returns the limits of the model of HashiCorp's agent, if one of the runs uses it.
-pub(crate) fn caveat(main: &Trial, beside: Option<&Beside>) -> Option<&'static str> {
+pub fn caveat(main: &Trial, beside: Option<&Beside>) -> Option<&'static str> {
     let is_used =
         main.models_hashicorp() || beside.is_some_and(|it| it.scenario.models_hashicorp());
     is_used.then_some(
@@ -26,7 +28,7 @@ pub(crate) fn caveat(main: &Trial, beside: Option<&Beside>) -> Option<&'static s
 
 impl Beside {
     /// Returns the name of each statistic with its value in both runs, harms first.
-    pub(crate) fn rows(&self, main: &Report) -> Vec<Vec<String>> {
+    pub fn rows(&self, main: &Report) -> Vec<Vec<String>> {
         let both = [main.totals(), self.report.totals()];
         let mut names = Vec::new();
         for (name, _) in both.iter().flatten() {
@@ -50,7 +52,8 @@ impl Beside {
             .collect()
     }
 
-    pub(crate) fn table(&self, main: &Report) -> String {
+    /// Formats the rows for the terminal.
+    pub fn table(&self, main: &Report) -> String {
         table(["", "this run", &self.label], self.rows(main))
     }
 }

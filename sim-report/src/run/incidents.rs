@@ -5,7 +5,8 @@ use std::fmt::Write;
 
 use serf_sim::chronicle::{Excuse, Incident};
 
-use super::{Page, escaped, grouped};
+use super::Page;
+use crate::html::{escaped, grouped};
 
 /// The maximum number of timelines shown.
 const MAX_TIMELINES: usize = 24;

@@ -1,41 +1,60 @@
 //! `run --report`: a self-contained HTML report with inline SVG, in the reader's colour scheme.
 
-mod chains;
-pub(crate) mod chart;
 mod heat;
+mod incidents;
 mod panels;
-pub(crate) mod scale;
 mod story;
-pub(crate) mod svg;
 mod timeline;
+
+use std::sync::LazyLock;
 
 use serf_sim::chronicle::Chronicle;
 use serf_sim::scenario::{Report, TAIL, Trial};
 
 use crate::beside::{Beside, caveat};
-use crate::distribution::percentile;
 use crate::harm;
-use crate::table::{TOO_FEW, heading, number, rank, seconds};
+use crate::html::{escaped, grid, grouped, list, row, shell};
+use crate::table::{TOO_FEW, heading, number, percentile, rank, seconds};
 
-pub(crate) use panels::Variation;
+pub use panels::Variation;
 
-/// The inputs of a report.
-pub(crate) struct Page<'a> {
-    /// The name of the scenario or its file.
-    pub(crate) name: &'a str,
-    pub(crate) scenario: &'a Trial,
-    pub(crate) report: &'a Report,
-    pub(crate) chronicle: &'a Chronicle,
-    /// The command that reproduces the run.
-    pub(crate) repeat: &'a str,
-    pub(crate) beside: Option<&'a Beside>,
+/// The report of one run.
+pub struct Page<'a> {
+    name: &'a str,
+    scenario: &'a Trial,
+    report: &'a Report,
+    chronicle: &'a Chronicle,
+    repeat: &'a str,
+    /// A second run to compare it with.
+    pub beside: Option<&'a Beside>,
+    /// Further figures in HTML, which follow the charts.
+    pub sections: Vec<String>,
 }
 
-pub(crate) const STYLE: &str = include_str!("style.css");
-const SCRIPT: &str = include_str!("hover.js");
+impl<'a> Page<'a> {
+    /// Creates the report of the scenario `name`. `repeat` is the command that reproduces the run.
+    /// Without a chronicle, it has no charts.
+    pub fn new(
+        name: &'a str,
+        scenario: &'a Trial,
+        report: &'a Report,
+        chronicle: Option<&'a Chronicle>,
+        repeat: &'a str,
+    ) -> Self {
+        static EMPTY: LazyLock<Chronicle> = LazyLock::new(Chronicle::default);
+        Self {
+            name,
+            scenario,
+            report,
+            chronicle: chronicle.unwrap_or(&EMPTY),
+            repeat,
+            beside: None,
+            sections: Vec::new(),
+        }
+    }
 
-impl Page<'_> {
-    pub(crate) fn html(&self) -> String {
+    /// Renders the whole document.
+    pub fn html(&self) -> String {
         let body = [
             self.head(),
             self.harms(),
@@ -46,7 +65,8 @@ impl Page<'_> {
             timeline::faults(self),
             panels::all(self),
             heat::maps(self),
-            chains::all(self),
+            self.sections.concat(),
+            incidents::all(self),
             self.faults(),
             self.checks(),
             self.source(),
@@ -58,6 +78,11 @@ impl Page<'_> {
     /// Converts a time to seconds on the scenario's clock.
     fn time(&self, at: f64) -> f64 {
         at - self.report.began_at
+    }
+
+    /// Returns the moment of the failure on the scenario's clock.
+    fn failed_at(&self) -> Option<f64> {
+        Some(self.time(self.report.failure.as_ref()?.at))
     }
 
     /// Returns the time range to show.
@@ -107,16 +132,6 @@ impl Page<'_> {
         let missed = missed.iter().map(|it| format!("{it} did not happen"));
         let mut remarks = Vec::from_iter(self.scenario.overrun().into_iter().chain(missed));
         remarks.extend(caveat(self.scenario, self.beside).map(str::to_owned));
-        let list = |title: &str, lines: &[String]| {
-            let items =
-                String::from_iter(lines.iter().map(|it| format!("<li>{}</li>", escaped(it))));
-            match lines.is_empty() {
-                true => items,
-                false => {
-                    format!("<figure class=\"wide\"><h2>{title}</h2><ul>{items}</ul></figure>\n")
-                }
-            }
-        };
         list("Users would have noticed", &harm::of_run(self.report))
             + &list("What happened", &story::sentences(self))
             + &list("Remarks", &remarks)
@@ -233,44 +248,11 @@ impl Page<'_> {
     }
 }
 
-/// Renders a table row. `value` is HTML.
-fn row(name: &str, value: &str) -> String {
-    format!("<tr><td>{}</td><td>{value}</td></tr>\n", escaped(name))
-}
-
-/// Renders a table of plain text.
-pub(crate) fn grid<'a>(
-    heads: impl IntoIterator<Item = &'a str>,
-    rows: impl IntoIterator<Item = Vec<String>>,
-) -> String {
-    let cell = |tag: &str, text: &str| format!("<{tag}>{}</{tag}>", escaped(text));
-    let heads = String::from_iter(heads.into_iter().map(|it| cell("th", it)));
-    let rows = rows.into_iter().map(|row| {
-        let cells = String::from_iter(row.iter().map(|it| cell("td", it)));
-        format!("<tr>{cells}</tr>\n")
-    });
-    let rows = String::from_iter(rows);
-    format!("<div class=\"scrolls\"><table>\n<tr>{heads}</tr>\n{rows}</table></div>\n")
-}
-
-/// Wraps `body` in an HTML document.
-pub(crate) fn shell(title: &str, body: &str) -> String {
-    format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-         <meta name=\"color-scheme\" content=\"light dark\">\n\
-         <title>{} – serf-sim</title>\n<style>\n{STYLE}</style>\n</head>\n\
-         <body>\n<main>\n{body}</main>\n<div id=\"tip\" hidden></div>\n\
-         <script>\n{SCRIPT}</script>\n</body>\n</html>\n",
-        escaped(title)
-    )
-}
-
 /// Samples by name.
-pub(crate) type Samples<'a> = Vec<(String, &'a [f64])>;
+pub type Samples<'a> = Vec<(String, &'a [f64])>;
 
 /// Renders a page of latency distributions, one per title, with one line per name.
-pub(crate) fn distributions(title: &str, charts: &[(&str, Samples<'_>)]) -> String {
+pub fn distributions(title: &str, charts: &[(&str, Samples<'_>)]) -> String {
     let charts: String = charts
         .iter()
         .map(|(title, lines)| panels::distributions(title, lines))
@@ -280,44 +262,11 @@ pub(crate) fn distributions(title: &str, charts: &[(&str, Samples<'_>)]) -> Stri
 }
 
 /// Renders a page with one chart per variation.
-pub(crate) fn variations(title: &str, all: &[Variation]) -> String {
+pub fn variations(title: &str, all: &[Variation]) -> String {
     let charts: String = all.iter().map(panels::variation).collect();
     let title = escaped(title);
     let body = format!(
         "<header><h1>{title}</h1></header>\n<section class=\"pair\">\n{charts}</section>\n"
     );
     shell("sweep", &body)
-}
-
-/// Escapes text for HTML.
-pub(crate) fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
-        .replace('"', "&quot;")
-}
-
-/// Formats an integer with thin spaces between thousands.
-fn grouped(n: u64) -> String {
-    let digits = n.to_string();
-    let mut out = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
-            out.push('\u{202f}');
-        }
-        out.push(digit);
-    }
-    out
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn thousands_are_grouped_and_markup_is_escaped() {
-        assert_eq!(grouped(7), "7");
-        assert_eq!(grouped(1_234_567), "1\u{202f}234\u{202f}567");
-        assert_eq!(escaped("<a b=\"c\">&"), "&lt;a b=&quot;c&quot;&gt;&amp;");
-    }
 }

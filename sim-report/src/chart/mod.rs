@@ -1,31 +1,37 @@
-//! Line charts in SVG.
+//! The one chart of all pages and plots: lines and points on linear or logarithmic axes, in SVG.
+
+mod axis;
+mod marker;
+pub mod plot;
+pub mod scale;
+pub mod svg;
 
 use std::fmt::Write;
 
 use serf_sim::scenario::quantile;
 
-use super::escaped;
-use super::scale::{Scale, label, nice};
-use super::svg::{line, rect, text};
+use crate::html::escaped;
+pub use axis::Axis;
+pub use marker::Marker;
+use scale::{Scale, label, nice};
+use svg::{failure, line, rect, text};
 
 /// A data series.
 #[derive(Debug, Clone)]
-pub(crate) struct Line {
+pub struct Line {
     /// The label at the line's end, or empty for none.
-    pub(crate) label: String,
-    /// The CSS class: `a`, `b`, `c` or `faint`.
-    pub(crate) class: &'static str,
-    pub(crate) points: Vec<(f64, f64)>,
+    pub label: String,
+    /// The CSS class: `a` to `h`, or `faint`.
+    pub class: &'static str,
+    /// The points, from left to right.
+    pub points: Vec<(f64, f64)>,
     /// Whether to draw it as a step function.
-    pub(crate) steps: bool,
+    pub steps: bool,
 }
 
 impl Line {
-    pub(crate) fn new(
-        label: &str,
-        class: &'static str,
-        points: impl Iterator<Item = (f64, f64)>,
-    ) -> Self {
+    /// Creates a line that connects its points directly.
+    pub fn new(label: &str, class: &'static str, points: impl Iterator<Item = (f64, f64)>) -> Self {
         Self {
             label: label.to_owned(),
             class,
@@ -35,66 +41,80 @@ impl Line {
     }
 }
 
-/// An axis and its labels.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Axis<'a> {
-    pub(crate) label: &'a str,
-    /// The suffix of each value, such as ` s`.
-    pub(crate) unit: &'a str,
-    pub(crate) low: f64,
-    /// The upper bound, which is rounded up on the y axis.
-    pub(crate) high: f64,
-    pub(crate) steps: &'static [f64],
-    /// The labels at 0, 1, 2 and so on, for a categorical axis.
-    pub(crate) names: &'a [String],
-}
-
-/// A line chart.
-pub(crate) struct Chart<'a> {
-    pub(crate) title: &'a str,
+/// A chart.
+#[derive(Default)]
+pub struct Chart<'a> {
+    /// The heading.
+    pub title: &'a str,
     /// The caption below the title.
-    pub(crate) note: String,
-    pub(crate) x: Axis<'a>,
-    pub(crate) y: Axis<'a>,
-    pub(crate) lines: Vec<Line>,
+    pub note: String,
+    /// The horizontal axis.
+    pub x: Axis<'a>,
+    /// The vertical axis. Unless it is logarithmic or has `steps`, its top follows from the lines.
+    pub y: Axis<'a>,
+    /// The data series.
+    pub lines: Vec<Line>,
+    /// Single measurements.
+    pub markers: Vec<Marker>,
     /// Shaded intervals, such as partitions.
-    pub(crate) shades: Vec<(f64, f64)>,
-    pub(crate) wide: bool,
+    pub shades: Vec<(f64, f64)>,
+    /// A value to stay below, with its label.
+    pub goal: Option<(f64, String)>,
+    /// The moment at which the run failed.
+    pub failed_at: Option<f64>,
+    /// Whether it takes the width of the page, or half of it.
+    pub wide: bool,
 }
 
-pub(crate) const WIDE: f64 = 1_080.0;
+/// The width of a wide figure, in SVG units.
+pub const WIDE: f64 = 1_080.0;
 const HALF: f64 = 530.0;
 const HEIGHT: f64 = 250.0;
-pub(crate) const LEFT: f64 = 56.0;
-pub(crate) const RIGHT: f64 = 104.0;
+/// The left margin.
+pub const LEFT: f64 = 56.0;
+/// The least right margin.
+pub const RIGHT: f64 = 104.0;
 const TOP: f64 = 22.0;
 const BOTTOM: f64 = 40.0;
 
 impl Chart<'_> {
-    pub(crate) fn html(&self) -> String {
+    /// Renders the chart as a figure of a page.
+    pub fn html(&self) -> String {
         let width = if self.wide { WIDE } else { HALF };
         let class = if self.wide { "wide" } else { "half" };
         format!(
             "<figure class=\"{class}\"><h2>{}</h2>\n<p class=\"note\">{}</p>\n{}</figure>\n",
             escaped(self.title),
             escaped(&self.note),
-            self.svg(width, HEIGHT)
+            self.svg(
+                width,
+                if self.y.logarithmic {
+                    1.5 * HEIGHT
+                } else {
+                    HEIGHT
+                }
+            )
         )
     }
 
-    pub(crate) fn svg(&self, width: f64, height: f64) -> String {
-        let x = Scale::new((self.x.low, self.x.high), (LEFT, width - self.right()));
-        let shown = match self.y.steps.is_empty() {
-            true => self.without_spikes(),
-            false => self.y.high,
-        };
-        let top = match shown {
-            high if high <= self.y.low => self.y.low + 1.0,
-            high if self.y.steps.is_empty() => nice(high / 4.0) * (high / nice(high / 4.0)).ceil(),
-            high => high,
-        };
-        let y = Scale::new((self.y.low, top), (height - BOTTOM, TOP));
-        let mut out = format!(
+    /// Returns the scales of both axes. `right` is where the plotted area ends.
+    fn scales(&self, right: f64, height: f64) -> (Scale, Scale) {
+        let x = self.x.scale((LEFT, right));
+        let mut y = self.y.scale((height - BOTTOM, TOP));
+        if self.y.steps.is_empty() && !self.y.logarithmic {
+            let shown = self.without_spikes();
+            let step = nice(shown / 4.0);
+            y.high = step * (shown / step).ceil();
+        }
+        if y.high <= y.low {
+            y.high = y.low + 1.0;
+        }
+        (x, y)
+    }
+
+    fn svg(&self, width: f64, height: f64) -> String {
+        let (x, y) = self.scales(width - self.right(), height);
+        let start = format!(
             "<svg class=\"chart\" viewBox=\"0 0 {width} {height}\" role=\"img\" \
              aria-label=\"{}\" data-left=\"{LEFT}\" data-right=\"{}\" data-low=\"{}\" \
              data-high=\"{}\" data-unit=\"{}\" data-names=\"{}\" data-lines=\"{}\">\n",
@@ -106,6 +126,12 @@ impl Chart<'_> {
             escaped(&serde_json::json!(self.x.names).to_string()),
             escaped(&self.data()),
         );
+        start + &self.drawing(x, y) + &line("cross", (0.0, 0.0), (y.to, y.from)) + "</svg>\n"
+    }
+
+    /// Renders the axes and the data.
+    fn drawing(&self, x: Scale, y: Scale) -> String {
+        let mut out = String::new();
         self.shade(&mut out, x, y);
         self.axes(&mut out, x, y);
         for line in &self.lines {
@@ -124,7 +150,12 @@ impl Chart<'_> {
         }
         self.spikes(&mut out, x, y);
         self.labels(&mut out, x, y);
-        out + &line("cross", (0.0, 0.0), (y.to, y.from)) + "</svg>\n"
+        if let Some((value, name)) = &self.goal {
+            let at = y.place(*value);
+            out += &line("edge", (x.from, x.to), (at, at));
+            out += &text("shaded", x.to + 8.0, at + 4.0, "start", name);
+        }
+        out + &marker::all(&self.markers, x, y) + &failure(self.failed_at, x, (y.to, y.from))
     }
 
     /// Returns the width of the right margin, which holds the line labels.
@@ -178,22 +209,16 @@ impl Chart<'_> {
     }
 
     fn axes(&self, out: &mut String, x: Scale, y: Scale) {
-        for value in y.marks(4, self.y.steps) {
+        for (value, label) in self.y.ticks(y, 4) {
             let at = y.place(value);
             *out += &line("grid", (x.from, x.to), (at, at));
-            *out += &text("tick", x.from - 8.0, at + 4.0, "end", &label(value));
+            *out += &text("tick", x.from - 8.0, at + 4.0, "end", &label);
         }
         let wanted = ((x.to - x.from) / 70.0) as usize;
-        let marks = match self.x.names {
-            [] => x.marks(wanted, self.x.steps),
-            names => (0..names.len()).map(|nth| nth as f64).collect(),
-        };
-        for (nth, value) in marks.into_iter().enumerate() {
+        for (value, label) in self.x.ticks(x, wanted) {
             let at = x.place(value);
-            let label = label(value);
-            let label = self.x.names.get(nth).unwrap_or(&label);
             *out += &line("mark", (at, at), (y.from, y.from + 4.0));
-            *out += &text("tick", at, y.from + 17.0, "middle", label);
+            *out += &text("tick", at, y.from + 17.0, "middle", &label);
         }
         *out += &line("axis", (x.from, x.to), (y.from, y.from));
         *out += &text("name", 0.0, 11.0, "start", self.y.label);
@@ -243,7 +268,7 @@ impl Chart<'_> {
 }
 
 /// Returns the maximum, capped at three times the 98th percentile.
-pub(crate) fn shown(values: &[f64]) -> f64 {
+pub fn shown(values: &[f64]) -> f64 {
     let most = quantile(values, 1.0).unwrap_or_default();
     match quantile(values, 0.98) {
         Some(usual) if usual > 0.0 => most.min(usual * 3.0),

@@ -4,10 +4,9 @@ use serf_sim::chronicle::{Sample, Spread};
 use serf_sim::scenario::quantile;
 
 use super::Page;
-use super::chart::{Axis, Chart, Line, shown};
-use super::scale::TIMES;
-use crate::distribution::{percentile, resolves};
-use crate::table::number;
+use crate::chart::scale::TIMES;
+use crate::chart::{Axis, Chart, Line, shown};
+use crate::table::{number, percentile, resolves};
 
 /// Returns a percentage axis.
 fn share(label: &str) -> Axis<'_> {
@@ -17,7 +16,7 @@ fn share(label: &str) -> Axis<'_> {
         low: 0.0,
         high: 100.0,
         steps: &[25.0],
-        names: &[],
+        ..Axis::default()
     }
 }
 
@@ -36,7 +35,7 @@ fn seconds(label: &str, high: f64) -> Axis<'_> {
         low: 0.0,
         high: if high > 0.0 { high * 1.02 } else { 1.0 },
         steps: TIMES,
-        names: &[],
+        ..Axis::default()
     }
 }
 
@@ -139,7 +138,9 @@ fn agreement<'a>(page: &Page<'_>, samples: &[Sample]) -> Option<Chart<'a>> {
             sampled(page, "listed as alive", "b", listed),
         ],
         shades: shades(page),
+        failed_at: page.failed_at(),
         wide: true,
+        ..Chart::default()
     })
 }
 
@@ -192,8 +193,7 @@ fn infection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
         x: seconds("seconds since the event was sent", longest),
         y: share("nodes reached, in per cent"),
         lines,
-        shades: Vec::new(),
-        wide: false,
+        ..Chart::default()
     })
 }
 
@@ -248,8 +248,8 @@ pub(super) fn distributions(title: &str, lines: &[(String, &[f64])]) -> String {
             .filter(|((_, values), _)| !values.is_empty())
             .map(|((name, values), class)| distribution(name, class, values))
             .collect(),
-        shades: Vec::new(),
         wide: true,
+        ..Chart::default()
     }
     .html()
 }
@@ -279,8 +279,7 @@ fn detection<'a>(page: &Page<'_>) -> Option<Chart<'a>> {
         x: seconds("seconds since the crash", shown(last)),
         y: share("share of noticed crashes, in per cent"),
         lines,
-        shades: Vec::new(),
-        wide: false,
+        ..Chart::default()
     })
 }
 
@@ -313,19 +312,23 @@ fn traffic<'a>(
             sampled(page, "average", "a", |it| of(it).0),
         ],
         shades: shades(page),
-        wide: false,
+        failed_at: page.failed_at(),
+        ..Chart::default()
     })
 }
 
 /// A statistic as a function of a scenario key.
-pub(crate) struct Variation {
-    pub(crate) title: String,
+pub struct Variation {
+    /// The name of the statistic.
+    pub title: String,
     /// The settings that are held constant.
-    pub(crate) note: String,
-    pub(crate) key: String,
-    pub(crate) values: Vec<String>,
+    pub note: String,
+    /// The key that varies.
+    pub key: String,
+    /// Its values.
+    pub values: Vec<String>,
     /// One line per percentile in ascending order, with one point per value of the key.
-    pub(crate) lines: Vec<(&'static str, Vec<Option<f64>>)>,
+    pub lines: Vec<(&'static str, Vec<Option<f64>>)>,
 }
 
 pub(super) fn variation(of: &Variation) -> String {
@@ -352,8 +355,7 @@ pub(super) fn variation(of: &Variation) -> String {
         },
         y: values(""),
         lines: lines.collect(),
-        shades: Vec::new(),
-        wide: false,
+        ..Chart::default()
     }
     .html()
 }

@@ -1,9 +1,9 @@
 //! Plain-text tables.
 
-use std::collections::BTreeMap;
+use serf_sim::scenario::quantile;
 
 /// Formats rows with the first column left-aligned and the others right-aligned.
-pub(crate) fn columns(rows: &[Vec<String>]) -> String {
+pub fn columns(rows: &[Vec<String>]) -> String {
     let count = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
         let cells = rows.iter().filter_map(|row| row.get(column));
@@ -24,7 +24,7 @@ pub(crate) fn columns(rows: &[Vec<String>]) -> String {
 }
 
 /// Formats rows below their headings.
-pub(crate) fn table<'a>(
+pub fn table<'a>(
     heads: impl IntoIterator<Item = &'a str>,
     rows: impl IntoIterator<Item = Vec<String>>,
 ) -> String {
@@ -33,18 +33,18 @@ pub(crate) fn table<'a>(
 }
 
 /// Formats a number, or a dash if there is none.
-pub(crate) fn optional(value: Option<f64>) -> String {
+pub fn optional(value: Option<f64>) -> String {
     value.map_or_else(|| "-".to_owned(), number)
 }
 
 /// Formats a number of seconds with its unit, or a dash.
-pub(crate) fn seconds(value: Option<f64>) -> String {
+pub fn seconds(value: Option<f64>) -> String {
     optional(value) + value.map_or("", |_| " s")
 }
 
 /// Returns the heading of a statistic, a check or a requirement. It can differ from the JSON key,
 /// which never changes.
-pub(crate) fn heading(key: &str) -> String {
+pub fn heading(key: &str) -> String {
     key.replace("taken for failed", "marked as failed")
         .replace(
             "false failures",
@@ -60,12 +60,12 @@ pub(crate) fn heading(key: &str) -> String {
 }
 
 /// Returns `true` if the key or the heading of a statistic contains these words.
-pub(crate) fn is_named(key: &str, words: &str) -> bool {
+pub fn is_named(key: &str, words: &str) -> bool {
     key.contains(words) || heading(key).contains(words)
 }
 
 /// The statistics that count what users suffer, the gravest first.
-pub(crate) const HARMS: [&str; 8] = [
+pub const HARMS: [&str; 8] = [
     "running nodes taken for failed",
     "false failures",
     "running nodes forgotten",
@@ -77,16 +77,16 @@ pub(crate) const HARMS: [&str; 8] = [
 ];
 
 /// Returns the position of a statistic in a table: harms come first.
-pub(crate) fn rank(key: &str) -> usize {
+pub fn rank(key: &str) -> usize {
     let harm = HARMS.iter().position(|it| *it == key);
     harm.unwrap_or(HARMS.len())
 }
 
 /// Explains the dash in a table of percentiles.
-pub(crate) const TOO_FEW: &str = "A dash marks a percentile for which there are too few samples.";
+pub const TOO_FEW: &str = "A dash marks a percentile for which there are too few samples.";
 
 /// Formats a number with a precision that suits its magnitude.
-pub(crate) fn number(value: f64) -> String {
+pub fn number(value: f64) -> String {
     if value == value.trunc() && value.abs() < 1e15 {
         return format!("{value:.0}");
     }
@@ -97,12 +97,13 @@ pub(crate) fn number(value: f64) -> String {
     }
 }
 
-/// Prints the counters of each check.
-pub(crate) fn print_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
-    outln!("\ncheck counters:");
-    for (check, tally) in checks {
-        let tally = tally.iter().map(|(what, n)| format!("{n} {what}"));
-        let line = format!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));
-        outln!("{}", heading(&line));
-    }
+/// Returns `true` if so many samples say anything about a quantile: the 99th percentile of fewer than
+/// 100 is just their maximum.
+pub fn resolves(samples: u64, share: f64) -> bool {
+    share <= 0.5 || share >= 1.0 || samples >= (1.0 / (1.0 - share)).round() as u64
+}
+
+/// Returns a quantile of the values, if they resolve it.
+pub fn percentile(values: &[f64], share: f64) -> Option<f64> {
+    quantile(values, share).filter(|_| resolves(values.len() as u64, share))
 }

@@ -1,0 +1,19 @@
+//! HTML reports and charts of simulated Serf clusters.
+//!
+//! The `serf-sim` command and `serf-sim-runtime` share this crate, which has no stable API. A page is
+//! one file with inline SVG, and works without scripts.
+//!
+//! `run` is the report of one run. It is built from `chart`, which draws every chart of the project,
+//! `html`, and `table`, which formats numbers for pages and for the terminal.
+
+#![cfg(feature = "internal")]
+#![forbid(unsafe_code)]
+
+pub mod beside;
+pub mod chart;
+pub mod harm;
+pub mod html;
+mod run;
+pub mod table;
+
+pub use run::{Page, Samples, Variation, distributions, variations};
