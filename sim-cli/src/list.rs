@@ -1,6 +1,6 @@
 //! `serf-sim list`: lists or prints the built-in scenarios.
 
-use serf_sim::scenario::builtins;
+use serf_sim::scenario::Builtin;
 
 use crate::{BadInput, Verdict};
 
@@ -13,8 +13,8 @@ pub(crate) struct Args {
 
 pub(crate) fn list(args: &Args) -> Result<Verdict, BadInput> {
     if let Some(name) = &args.name {
-        let Some(builtin) = builtins().iter().find(|it| it.name == *name) else {
-            let names: Vec<&str> = builtins().iter().map(|it| it.name).collect();
+        let Some(builtin) = Builtin::all().iter().find(|it| it.name == *name) else {
+            let names: Vec<&str> = Builtin::all().iter().map(|it| it.name).collect();
             return Err(BadInput(format!(
                 "there is no built-in scenario {name:?}, expected one of {}",
                 names.join(", ")
@@ -23,9 +23,13 @@ pub(crate) fn list(args: &Args) -> Result<Verdict, BadInput> {
         out!("{}", builtin.toml);
         return Ok(Verdict::Passed);
     }
-    let width = builtins().iter().map(|it| it.name.len()).max().unwrap_or(0);
-    for builtin in builtins() {
-        outln!("{:<width$}  {}", builtin.name, builtin.scenario().about);
+    let width = Builtin::all()
+        .iter()
+        .map(|it| it.name.len())
+        .max()
+        .unwrap_or(0);
+    for builtin in Builtin::all() {
+        outln!("{:<width$}  {}", builtin.name, builtin.trial().about);
     }
     Ok(Verdict::Passed)
 }

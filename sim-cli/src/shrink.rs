@@ -47,8 +47,7 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     let bar = ProgressBar::new_spinner();
     let failure = |candidate: &scenario::Trial| {
         bar.tick();
-        // A workload may name nodes that a smaller cluster lacks.
-        if interrupt::requested() || scenario::Trial::parse(&candidate.to_toml()).is_err() {
+        if interrupt::requested() {
             return None;
         }
         let report = candidate.run_watched(args.seed, &mut |_| !interrupt::requested());
@@ -56,27 +55,10 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
         report.failure.filter(same)
     };
     let fails = |candidate: &scenario::Trial| failure(candidate).is_some();
-    for nth in (0..trial.workloads.len()).rev() {
-        let mut candidate = trial.clone();
-        candidate.workloads.remove(nth);
-        if fails(&candidate) {
-            trial = candidate;
-        }
-    }
-    for nth in (0..trial.host_faults.len()).rev() {
-        let mut candidate = trial.clone();
-        candidate.host_faults.remove(nth);
-        if fails(&candidate) {
-            trial = candidate;
-        }
-    }
-    let shrunk = scenario::shrink(&trial.scenario, args.tries, &mut |smaller| {
-        let mut candidate = trial.clone();
-        candidate.scenario.clone_from(smaller);
-        fails(&candidate)
-    });
-    let mut small = trial.clone();
-    small.scenario = shrunk.scenario;
+    let (small, tried) = trial
+        .model()
+        .shrink(args.tries, &mut |smaller| fails(&smaller.clone().into()));
+    let mut small = scenario::Trial::from(small);
     let found = failure(&small).map_or(String::new(), |it| format!(": {}", it.found));
     bar.finish_and_clear();
     small.scenario.about = format!("Fails: {}{found}", wrong.expected);
@@ -86,7 +68,7 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
         small.faults.len() + small.host_faults.len(),
         small.cluster.nodes,
         small.lasts,
-        shrunk.tried,
+        tried,
         quoted(&path)
     );
     let (before, after) = (settings(&trial), settings(&small));

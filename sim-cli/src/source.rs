@@ -7,7 +7,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use indicatif::HumanBytes;
-use serf_sim::scenario::{Cluster, Span, Trial, builtins};
+use serf_sim::scenario::{Builtin, Cluster, Span, Trial};
 
 use crate::arguments::pair;
 use crate::ready::ReadyFault;
@@ -192,7 +192,7 @@ pub(crate) fn parse(text: &str, overrides: &[(String, String)]) -> Result<Trial,
 }
 
 fn text(name: &str) -> Result<String, BadInput> {
-    if let Some(builtin) = builtins().iter().find(|it| it.name == name) {
+    if let Some(builtin) = Builtin::all().iter().find(|it| it.name == name) {
         return Ok(builtin.toml.to_owned());
     }
     if !Path::new(name).exists() {

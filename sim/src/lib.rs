@@ -24,39 +24,28 @@
 //!
 //! # In your own tests
 //!
-//! Run each test with many seeds. A failure reports its seed, and here `SEEDS=13..14 cargo test`
-//! reproduces seed 13 exactly:
+//! A [scenario] describes faults, work and expectations in TOML. Run it with many seeds. A failure reports
+//! its seed, with which `serf-sim run` repeats and explains it.
 //!
 //! ```
-//! use std::ops::Range;
-//! use std::time::Duration;
-//! use serf_sim::{Failure, World};
+//! use serf_sim::scenario::Trial;
 //!
-//! /// Twenty seeds in each build, and others with `SEEDS=1000..2000 cargo test`.
-//! fn seeds() -> Range<u64> {
-//!     let text = std::env::var("SEEDS").unwrap_or("0..20".to_owned());
-//!     let (from, to) = text.split_once("..").expect("SEEDS is A..B");
-//!     from.parse().expect("a seed")..to.parse().expect("a seed")
+//! let scenario = Trial::parse(r#"
+//!     lasts = "1m"
+//!     cluster.nodes = 20
+//!     config.detection_time = "10s"
+//!     fault = [{ at = "5s", power_off.nodes = "any 2" }]
+//!     expect = { detected_within = "30s", no_false_failure = true }
+//! "#)?;
+//! for seed in 0..20 {
+//!     let report = scenario.run(seed);
+//!     assert!(report.held(), "{report}");
 //! }
-//!
-//! # /*
-//! #[test]
-//! # */
-//! fn a_crash_is_noticed_whatever_the_seed() -> Result<(), Failure> {
-//!     for seed in seeds() {
-//!         let mut world = World::builder(seed).nodes(20).loss(0.05).build();
-//!         world.join_all_through(0);
-//!         world.run_until_converged(Duration::from_secs(60))?;
-//!         world.crash(7);
-//!         world.run_until_converged(Duration::from_secs(60))?;
-//!     }
-//!     Ok(())
-//! }
-//! # fn main() -> Result<(), Failure> { a_crash_is_noticed_whatever_the_seed() }
+//! # Ok::<(), serf_sim::scenario::Invalid>(())
 //! ```
 //!
-//! To run your own service on the nodes, take their events from [`World::next_event`], and ask
-//! [`World::reaches`] whether its requests get through.
+//! To test your own async service on the simulated nodes, use the crate `serf-sim-runtime`. It runs the
+//! same scenarios, and its `sweep` takes the seeds from `SERF_SEEDS`.
 //!
 //! The standard [checks](check) verify the protocol's invariants in every world. For other
 //! assertions, inspect the world or its [event log](World::events).

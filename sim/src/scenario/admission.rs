@@ -2,18 +2,20 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::model::Cluster;
 use super::work::{all, is_all};
-use super::{Cluster, Invalid, Nodes};
+use super::{Invalid, Nodes};
 use crate::World;
 
+/// An admission rule.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Rule {
+pub struct Rule {
     /// The nodes that have the rule.
     #[serde(default = "all", skip_serializing_if = "is_all")]
-    pub(super) nodes: Nodes,
+    pub nodes: Nodes,
     /// The nodes that it refuses. It admits all others.
-    pub(super) refuse: Option<Nodes>,
+    pub refuse: Option<Nodes>,
 }
 
 impl Rule {

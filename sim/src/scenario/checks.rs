@@ -1,9 +1,9 @@
 //! Which checks a scenario enables.
 
-use super::Trial;
 use super::coverage::{Coverage, Marks};
 use super::detection::Detection;
 use super::marked::Marked;
+use super::model::Model;
 use crate::Builder;
 use crate::check::{
     Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Commands, Coordinates, Delivery,
@@ -11,7 +11,7 @@ use crate::check::{
     Queries, QueryOutcomes, Suspicions,
 };
 
-impl Trial {
+impl Model {
     /// Adds and removes checks according to the expectations, work and faults.
     pub(super) fn with_checks(&self, mut builder: Builder) -> Builder {
         for name in self.expect.unchecked.iter().map(|check| check.name()) {
@@ -24,7 +24,7 @@ impl Trial {
                 .without(FalseFailures::default().name())
                 .check(strict);
         }
-        if let Some(most) = self.taken_for_failed {
+        if let Some(most) = self.expect.taken_for_failed {
             builder = builder.check(Marked::at_most(most));
         }
         if let Some(bound) = self.expect.detected_within {
@@ -43,18 +43,18 @@ impl Trial {
         if let Some(bound) = self.expect.answered_by_all_within {
             builder = builder.check(Queries::within(bound.0));
         }
-        for options in self.workloads.iter().map(|it| &it.options) {
-            builder = match &options.state {
+        for work in &self.work {
+            builder = match &work.state {
                 Some(writes) if writes.cluster => builder.check(ClusterKeys::default()),
                 Some(_) => builder.check(KeyValues::default()),
-                None if options.message.is_some() => builder.check(Messages::default()),
+                None if work.message.is_some() => builder.check(Messages::default()),
                 None => builder,
             };
         }
-        if let Some(deadline) = self.state_visible_within {
+        if let Some(deadline) = self.expect.state_visible_within {
             builder = builder.check(Freshness::within(deadline.0));
         }
-        let has_fault = |kind| self.host_faults.iter().any(|it| it.kind() == kind);
+        let has_fault = |kind| self.faults.iter().any(|it| it.kind() == kind);
         if has_fault("wall_clock") {
             builder = builder.check(ClockSkew::default());
         }
@@ -67,7 +67,7 @@ impl Trial {
         if self.has_queries() && !self.expect.unchecked.contains(&super::Standard::Queries) {
             builder = builder.check(QueryOutcomes::default());
         }
-        if self.audit {
+        if self.expect.audit {
             builder = builder
                 .check(Marks::default())
                 .check(Calm::default())
@@ -83,8 +83,7 @@ impl Trial {
     }
 
     pub(super) fn has_queries(&self) -> bool {
-        let workloads = self.workloads.iter().map(|it| &it.work);
-        let mut work = self.work.iter().chain(workloads);
+        let mut work = self.work.iter();
         self.faults.iter().any(|it| it.query.is_some()) || work.any(|it| it.query.is_some())
     }
 }

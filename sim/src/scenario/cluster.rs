@@ -24,6 +24,9 @@ pub struct Cluster {
     /// encryption.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<String>,
+    /// Whether nodes start with a `region` tag that names or numbers their region.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub region_tags: bool,
 }
 
 impl Cluster {

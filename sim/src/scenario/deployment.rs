@@ -5,16 +5,17 @@ use serde::{Deserialize, Serialize};
 use super::{Invalid, Nodes};
 use crate::World;
 
+/// How nodes find their cluster.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Deployment {
+pub struct Deployment {
     /// The seeds of every node. With them, a node that restarts gets no other help.
-    pub(super) seeds: Option<Nodes>,
+    pub seeds: Option<Nodes>,
     /// Whether the seeds are names, which follow a node that moves.
     #[serde(default, skip_serializing_if = "super::is_default")]
-    pub(super) by_name: bool,
+    pub by_name: bool,
     /// The nodes that keep a snapshot.
-    pub(super) snapshots: Option<Nodes>,
+    pub snapshots: Option<Nodes>,
 }
 
 impl Deployment {

@@ -11,31 +11,20 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 
+use super::effect;
 use super::fault::Fault;
+use super::model::{Cluster, Expect, Model, Work};
 use super::network::{BurstLoss, Distances, Network};
 use super::settings::{Profile, Settings};
 use super::times::Times;
-use super::{Cluster, Expect, Group, Nodes, Part, Scenario, Share, Span, Speaks, Standard};
-use super::{Work, Workload, effect};
+use super::{Group, Nodes, Part, Share, Span, Speaks, Standard};
 use crate::check::settling_time;
 use crate::rng::{Domain, below, generator};
 
-impl Scenario {
-    /// Generates a random scenario: the cluster size, settings, kinds of faults and their
-    /// intensity.
-    ///
-    /// It favours extremes and omits most kinds of faults, which finds more bugs than uniform
-    /// noise. All faults end, followed by the settling time. It has no heal step, so node 0 stays
-    /// up and keys are not rotated. [`Trial::draw`](super::Trial::draw) lifts both limits.
-    #[must_use]
-    pub fn draw(seed: u64) -> Self {
-        Draw::unattended(seed).scenario(seed, None)
-    }
-
-    /// Like [`Scenario::draw`], for a cluster of `nodes` nodes, at least two.
-    #[must_use]
-    pub fn draw_for(seed: u64, nodes: usize) -> Self {
-        Draw::unattended(seed).scenario(seed, Some(nodes.max(2)))
+impl Model {
+    /// Draws a scenario that recovers without a heal step. It uses only the keys of the public struct.
+    pub(super) fn draw_unattended(seed: u64, nodes: Option<usize>) -> Self {
+        Draw::unattended(seed).scenario(seed, nodes)
     }
 }
 
@@ -86,11 +75,6 @@ fn repeated(every: Span, from: Span, until: Span) -> Work {
         every,
         ..Work::default()
     }
-}
-
-fn workload(work: Work) -> Workload {
-    let options = Default::default();
-    Workload { work, options }
 }
 
 impl Draw {
@@ -184,7 +168,7 @@ impl Draw {
         Nodes::these(&nodes)
     }
 
-    fn scenario(mut self, seed: u64, nodes: Option<usize>) -> Scenario {
+    fn scenario(mut self, seed: u64, nodes: Option<usize>) -> Model {
         // Small clusters have code paths of their own, and large ones are slow to simulate.
         let most = self.pick(&[3, 8, 20, 20, 40, 80]);
         let drawn = 2 + self.below(most) as usize;
@@ -214,7 +198,7 @@ impl Draw {
         }
         let params = config.params().expect("drawn within bounds");
         let settling = settling_time(&params, all).expect("drawn with both intervals");
-        let mut scenario = Scenario {
+        let mut scenario = Model {
             about: format!("Drawn from seed {seed}"),
             seed,
             lasts: Span(calm + settling + Duration::from_secs(60)),
@@ -224,6 +208,7 @@ impl Draw {
                 cold: self.one_in(4),
                 joined: self.one_in(8).then_some(true),
                 keys,
+                ..Cluster::default()
             },
             groups,
             network: self.fair_network(config.profile),
@@ -231,6 +216,7 @@ impl Draw {
             faults,
             work,
             expect: Expect::default(),
+            ..Model::default()
         };
         // Without a majority, both claimants of a name keep it.
         match namesake && !self.heals {
@@ -371,6 +357,7 @@ impl Draw {
             nodes: vec![Part::Count(self.nodes / count); count],
             distances,
             jitter: self.share(0.3).0,
+            ..Distances::default()
         }
     }
 }

@@ -2,10 +2,11 @@
 //! have tested them.
 
 use super::fault::Liveness;
-use super::{Invalid, Scenario, Span, Work};
+use super::model::{Model, Work};
+use super::{Invalid, Span};
 
 /// Validates all faults, work and groups.
-pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
+pub(super) fn validate(scenario: &Model) -> Result<(), Invalid> {
     for (nth, group) in scenario.groups.iter().enumerate() {
         if group.is_empty() {
             let accepted = "at least one of wires, protocol, gossip_protocol, label, keys, apart";
@@ -27,7 +28,7 @@ pub(super) fn validate(scenario: &Scenario) -> Result<(), Invalid> {
 }
 
 /// Removes the entries without effect from a random scenario.
-pub(super) fn remove_ineffective(scenario: &mut Scenario) {
+pub(super) fn remove_ineffective(scenario: &mut Model) {
     loop {
         let before = scenario.clone();
         let liveness = Liveness { scenario: &before };

@@ -45,6 +45,17 @@ pub struct Expect {
     /// An additional traffic allowance per cluster member, since push/pull grows with the cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_per_member_per_second: Option<f64>,
+    /// How often running nodes may be marked as failed, for any reason. A node that recovers and fails
+    /// again counts twice.
+    pub taken_for_failed: Option<u64>,
+    /// The deadline for key-value writes; see [`Freshness`](crate::check::Freshness).
+    pub state_visible_within: Option<Span>,
+    /// Whether to add the checks of counters, events and timeouts.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub audit: bool,
+    /// Whether the run ends with a heal step, the settling time and fresh work.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub recovers: bool,
     /// Checks that are switched off.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unchecked: Vec<Standard>,

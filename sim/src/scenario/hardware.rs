@@ -10,7 +10,7 @@ use crate::network::link::nanos;
 /// What all hosts have in common. It is no fault, so the checks hold such hosts to every guarantee.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Hardware {
+pub struct Hardware {
     /// The outgoing bandwidth.
     bytes_per_second: Option<u64>,
     /// The time to handle a datagram or a part of a stream.

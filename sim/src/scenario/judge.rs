@@ -6,8 +6,9 @@ use serf_core::{KeyReport, Outcome};
 
 use super::detection::Detection;
 use super::marked::Marked;
+use super::model::Model;
 use super::report::WRONG_VIEWS;
-use super::{Report, Span, Standard, Trial, quantile};
+use super::{Report, Span, Standard, quantile};
 use crate::Failure;
 use crate::check::Freshness;
 use crate::hosts::State;
@@ -18,7 +19,7 @@ pub(super) const ONE_CLUSTER: &str = "nodes that can reach each other are one cl
 /// For how long a node that has just started may still be alone.
 const JOINING: Duration = Duration::from_secs(30);
 
-impl Trial {
+impl Model {
     /// Describes the groups of connected nodes that have no address of each other, if there are any.
     pub(super) fn split(&self, world: &World) -> Option<String> {
         let mut groups = Truth::by_knowledge(world, |_, _, _| true).clusters();
@@ -46,7 +47,7 @@ impl Trial {
 
     /// Returns the first violation of an expectation that lets the run go on.
     fn first_violation(&self, world: &World, report: &Report) -> Option<Failure> {
-        let marked = self.taken_for_failed.and_then(|most| {
+        let marked = self.expect.taken_for_failed.and_then(|most| {
             let (at, found) = world.find_check::<Marked>()?.violation()?;
             let expected = format!("at most {most} running nodes are taken for failed");
             let failure = world.failure(&expected, found);
@@ -124,7 +125,7 @@ impl Trial {
             "queries that all nodes must answer"
         } else if lacks(expect.detected_within, "crashes noticed") {
             "detected crashes"
-        } else if lacks(self.state_visible_within, Freshness::JUDGED) {
+        } else if lacks(self.expect.state_visible_within, Freshness::JUDGED) {
             "key-value writes"
         } else {
             return Ok(());

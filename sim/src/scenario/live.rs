@@ -5,11 +5,11 @@ use std::time::Duration;
 use serde::Serialize;
 use serf_core::Params;
 
+use super::model::{Fault, Model, Network, Work};
 use super::plan::draws;
 use super::run::joining_time;
 use super::{
-    Crash, Event, Fault, Join, Network, Nodes, Partition, Scenario, Share, Span, Standard, Times,
-    Traffic, Trial, Work,
+    Crash, Event, Join, Nodes, Partition, Scenario, Share, Span, Standard, Times, Traffic, Trial,
 };
 use crate::Failure;
 use crate::Op;
@@ -21,14 +21,10 @@ use crate::world::{Truth, World};
 /// one a distinct time that a scenario can express.
 const SOON: Duration = Duration::from_millis(1);
 
-/// An interactive, open-ended run. Every intervention is recorded, so [`Live::scenario`] reproduces
+/// An interactive, open-ended run. Every intervention is recorded, so [`Live::trial`] reproduces
 /// it exactly.
 pub struct Live {
-    scenario: Scenario,
-    /// The number of `[[work]]` entries of the file that are not in `scenario`.
-    workloads: usize,
-    /// The number of `[[fault]]` entries that `scenario` does not hold.
-    host_faults: usize,
+    scenario: Model,
     seed: u64,
     world: World,
     /// The elapsed time since all nodes joined.
@@ -63,18 +59,19 @@ impl Live {
     ///
     /// # Errors
     /// Fails if they do not converge within a minute plus the settling time.
+    #[deprecated(note = "use `Live::start_trial`: this function sees only a part of a `Trial`")]
     pub fn start(scenario: &Scenario, seed: u64) -> Result<Self, Failure> {
         Self::start_trial(&scenario.clone().into(), seed)
     }
 
-    /// Like [`Live::start`], with the additional work and settings of a [`Trial`].
+    /// Starts the scenario's nodes and joins them.
     ///
     /// # Errors
     /// Fails if the nodes do not converge after joining.
     pub fn start_trial(trial: &Trial, seed: u64) -> Result<Self, Failure> {
-        let mut trial = trial.clone();
+        let mut trial = trial.model();
         // An interactive run has no pass or fail.
-        trial.scenario.expect.unchecked = Standard::ALL.to_vec();
+        trial.expect.unchecked = Standard::ALL.to_vec();
         let mut world = trial.world(seed, vec![Box::new(Ripples::default())])?;
         trial.join(&mut world);
         if !trial.cluster.cold && trial.cluster.nodes > 1 {
@@ -87,9 +84,7 @@ impl Live {
         world.run_for(Duration::ZERO)?;
         let hops = world.find_check::<Ripples>().map_or(0, Ripples::count);
         Ok(Self {
-            workloads: trial.workloads.len(),
-            host_faults: trial.host_faults.len(),
-            scenario: trial.scenario,
+            scenario: trial,
             seed,
             world,
             ran: Duration::ZERO,
@@ -221,11 +216,15 @@ impl Live {
     /// Changes the latency and the packet loss. `None` keeps the current value.
     pub fn set_network(&mut self, latency: Option<Duration>, loss: Option<f64>) {
         let now = self.network_now();
-        let network = Network {
+        let mut network = Network {
             latency: latency.map(|it| Times::Constant(Span(it))).or(now.latency),
             loss: loss.map_or(now.loss, |it| Share(it.clamp(0.0, 1.0))),
             ..now.clone()
         };
+        if let Some(regions) = &mut network.regions {
+            // A fault cannot name regions.
+            regions.names.clear();
+        }
         let at = self.next();
         self.end(at, |fault| fault.network.is_some());
         self.world
@@ -271,7 +270,18 @@ impl Live {
 
     /// Returns a scenario that reproduces the run so far.
     #[must_use]
+    pub fn trial(&self) -> Trial {
+        self.recorded().into()
+    }
+
+    /// Returns the part of [`Live::trial`] that fits in a [`Scenario`].
+    #[deprecated(note = "use `Live::trial`, which keeps every key")]
+    #[must_use]
     pub fn scenario(&self) -> Scenario {
+        self.trial().scenario
+    }
+
+    fn recorded(&self) -> Model {
         let mut scenario = self.scenario.clone();
         scenario.expect.unchecked = Vec::new();
         let last = scenario.faults.iter().map(|fault| fault.at.0 + SOON);
@@ -281,7 +291,7 @@ impl Live {
         scenario
     }
 
-    /// Returns the interventions as overrides for [`Scenario::parse_with`]. `faults` and `work` are
+    /// Returns the interventions as overrides for [`Trial::parse_with`]. `faults` and `work` are
     /// the lengths of those lists in the original scenario.
     #[must_use]
     pub fn additions(&self, faults: usize, work: usize) -> Vec<(String, String)> {
@@ -289,14 +299,15 @@ impl Live {
             let text: String = text.expect("every scenario is representable in TOML");
             toml::Value::Table(text.parse().expect("it was just written")).to_string()
         };
-        let scenario = self.scenario();
+        let scenario = self.recorded();
+        let trial = self.trial();
+        let faults = faults + trial.host_faults.len();
+        let work = work + trial.workloads.len();
         let mut all = vec![("lasts".to_owned(), scenario.lasts.to_string())];
         for (nth, fault) in scenario.faults.iter().enumerate().skip(faults) {
-            let nth = nth + self.host_faults;
             all.push((format!("fault.{nth}"), inline(toml::to_string(fault))));
         }
         for (nth, work) in scenario.work.iter().enumerate().skip(work) {
-            let nth = nth + self.workloads;
             all.push((format!("work.{nth}"), inline(toml::to_string(work))));
         }
         all

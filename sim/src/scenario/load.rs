@@ -83,9 +83,9 @@ pub enum Missed {
 impl Trial {
     /// Starts the scenario as a joined cluster without checks, and runs it for `time`.
     fn warmed_up(&self, seed: u64, time: Duration) -> Result<World, Failure> {
-        let mut trial = self.clone();
-        trial.scenario.cluster.joined = Some(true);
-        trial.scenario.expect.unchecked = Standard::ALL.to_vec();
+        let mut trial = self.model();
+        trial.cluster.joined = Some(true);
+        trial.expect.unchecked = Standard::ALL.to_vec();
         let mut world = trial.world(seed, Vec::new())?;
         trial.plan(&mut world, seed);
         world.run_for(time)?;
@@ -107,7 +107,7 @@ impl Trial {
         stop: &dyn Fn() -> bool,
     ) -> Result<Option<LoadResult>, Failure> {
         let mut world = self.warmed_up(seed, load.warm_up)?;
-        if let Some(regions) = self.network.regions(world.len()) {
+        if let Some(regions) = self.model().network.regions(world.len()) {
             world.check(Crossings {
                 regions,
                 bytes: 0,

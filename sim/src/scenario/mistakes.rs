@@ -4,9 +4,6 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, Error};
 
 use super::Invalid;
-use super::host_fault::HostFaultKind;
-use super::settings::MoreSettings;
-use super::workload::Options;
 
 /// The parser's terms, and ours.
 const TERMS: [(&str, &str); 16] = [
@@ -31,59 +28,16 @@ const TERMS: [(&str, &str); 16] = [
     ("` as i128", "`"),
 ];
 
-/// The keys that are read before the rest of their table, so that the parser does not list them. Each
-/// table is identified by a key that the parser does list.
-const UNLISTED: [(&str, &[&str]); 7] = [
-    (
-        "cluster",
-        &["admission", "deployment", "variant", "member", "hosts"],
-    ),
-    ("distances", &["names"]),
-    ("late", &["region_tags"]),
-    ("probe_interval", MoreSettings::KEYS),
-    ("power_off", HostFaultKind::KEYS),
-    ("churn", Options::KEYS),
-    (
-        "converged_within",
-        &[
-            "taken_for_failed",
-            "state_visible_within",
-            "audit",
-            "recovers",
-        ],
-    ),
-];
-
 /// A key or word that no scenario accepts. The parser answers it with those that are valid.
 const PROBE: &str = "?";
 
 /// Converts a parser error.
 pub(super) fn in_words(error: &Error) -> Invalid {
-    let message = completed(error.message());
+    let message = error.message().to_owned();
     let message = TERMS
         .iter()
         .fold(message, |text, (theirs, ours)| text.replace(theirs, ours));
     Invalid(error.to_string().replace(error.message(), &message))
-}
-
-/// Adds the keys that the parser leaves out of its list of valid ones.
-fn completed(message: &str) -> String {
-    let listed = message.split_once("expected one of").map_or("", |it| it.1);
-    // `state` work has a key `cluster` too.
-    let is_listed = |key: &str| listed.contains(&format!("`{key}`")) && !listed.contains("`ttl`");
-    let unlisted = UNLISTED.iter().filter(|it| is_listed(it.0));
-    let more = unlisted.flat_map(|it| it.1).map(|key| format!(", `{key}`"));
-    format!("{message}{}", String::from_iter(more))
-}
-
-/// Completes the list of kinds in the refusal of an entry that has none, or two.
-pub(super) fn with_all_kinds(Invalid(message): Invalid) -> Invalid {
-    let more = match message.split_once("expected one of ") {
-        Some((_, kinds)) if kinds.contains("power_off") => HostFaultKind::KINDS,
-        Some((_, kinds)) if kinds.contains("churn") => &["state", "message"],
-        _ => return Invalid(message),
-    };
-    Invalid(format!("{message}, {}", more.join(", ")))
 }
 
 /// A form of value for which the parser's own message would name a Rust type, or nothing.
@@ -114,7 +68,7 @@ impl Form {
             ["config", "profile" | "wires" | "preset"]
             | ["variant" | "member", _, "preset"]
             | ["group", _, "wires"]
-            | ["variant", _, "config", "profile"]
+            | ["variant", _, "config", "profile" | "wires" | "preset"]
             | ["fault", _, _, "back" | "traffic"]
             | ["expect", "unchecked", _] => Some(Self::Word),
             _ => None,
@@ -167,7 +121,7 @@ pub(super) fn check_forms<'a, T>(
     let Err(error) = read(probed) else {
         return Err(Invalid::new(&key, misfit.found, misfit.form.name()));
     };
-    match completed(error.message()).split_once(&format!("`{PROBE}`, expected ")) {
+    match error.message().split_once(&format!("`{PROBE}`, expected ")) {
         Some((_, valid)) => {
             let valid = valid.trim_start_matches("one of ");
             Err(Invalid::new(&key, misfit.found, &format!("{form} {valid}")))

@@ -1,12 +1,13 @@
 //! Scenarios describe a cluster, its network, faults, workload and expectations in TOML.
 //!
 //! ```
-//! use serf_sim::scenario::Scenario;
+//! use serf_sim::scenario::Trial;
 //!
-//! let scenario = Scenario::parse(r#"
+//! let scenario = Trial::parse(r#"
 //!     about = "Half of the nodes are partitioned for a minute"
 //!     lasts = "4m"
 //!     cluster.nodes = 20
+//!     deployment.seeds = "0..3"
 //!
 //!     [[fault]]
 //!     at = "10s"
@@ -27,6 +28,21 @@
 //!
 //! Times count from when all nodes have joined, unless `cluster.cold` is set. The standard
 //! [checks](crate::check) apply in addition to the expectations.
+//!
+//! A [`Trial`] holds a whole scenario. It comes from a file, such as one that `serf scenario` exports, from
+//! a [`Builtin`], or from a seed ([`Trial::draw`]). [`Trial::shrink`] minimises one that fails,
+//! [`Trial::to_toml`] prints it, and [`Live`] runs it interactively. `docs/reference/scenarios.md` lists the
+//! keys.
+
+#![cfg_attr(
+    not(feature = "internal"),
+    allow(
+        unreachable_pub,
+        unused_imports,
+        dead_code,
+        reason = "the feature exports the model"
+    )
+)]
 
 mod admission;
 mod builtin;
@@ -43,13 +59,16 @@ mod fresh_work;
 mod group;
 mod hardware;
 mod heal;
-mod host_fault;
 mod judge;
 mod keys;
 mod live;
 mod load;
 mod marked;
 mod mistakes;
+#[cfg(feature = "internal")]
+pub mod model;
+#[cfg(not(feature = "internal"))]
+pub(crate) mod model;
 mod naming;
 mod network;
 mod nodes;
@@ -61,6 +80,7 @@ mod query;
 mod reach;
 mod recorder;
 mod recurrence;
+mod released;
 mod report;
 mod required;
 mod roster;
@@ -71,7 +91,6 @@ mod setup;
 mod shrink;
 mod size;
 mod times;
-mod trial;
 #[doc(hidden)]
 pub mod tune;
 mod value;
@@ -81,69 +100,34 @@ mod workload;
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 pub use builtin::{Builtin, builtins};
-pub use cluster::Cluster;
-pub use expect::{Expect, Standard};
+pub use expect::Standard;
 #[doc(hidden)]
 pub use fault::Affected as Whom;
 pub use fault::{
-    Affected, Back, Crash, Drift, Fault, Flap, ForceLeave, GiveKeys, Join, Links, Namesake, Narrow,
+    Affected, Back, Crash, Drift, Flap, ForceLeave, GiveKeys, Join, Links, Namesake, Narrow,
     Partition, Poison, Restart, ReuseAddress, RotateKey, Slander, Slow, Stutter, Traffic,
 };
 pub use group::{Group, Speaks};
-pub use host_fault::HostFault;
 pub use live::{Frame, Live};
 pub use load::{Load, LoadResult, Missed};
-pub use network::{BurstLoss, Distances, Network};
+pub use network::BurstLoss;
 pub use nodes::{End, Node, Nodes, Part};
 pub use query::Query;
 pub use recorder::Recorder;
+#[expect(deprecated)]
+pub use released::shrink;
+pub use released::{
+    Cluster, Distances, Expect, Fault, HostFault, Network, Scenario, Settings, Shrunk, Trial, Work,
+    Workload,
+};
 pub use report::{Report, TAIL, Wrong, quantile};
 pub use required::Required;
 pub use run::Progress;
-pub use settings::{Profile, Settings};
-pub use shrink::{Shrunk, shrink};
+pub use settings::Profile;
 pub use times::Times;
-pub use trial::Trial;
 pub use value::{Share, Span};
-pub use work::{Churn, Event, Work};
-pub use workload::Workload;
-
-/// A cluster with its network, faults, workload and expectations.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Scenario {
-    /// A one-sentence description of the scenario.
-    #[serde(default)]
-    pub about: String,
-    /// The default seed.
-    #[serde(default)]
-    pub seed: u64,
-    /// The duration, counted from when all nodes have joined.
-    pub lasts: Span,
-    /// The nodes.
-    pub cluster: Cluster,
-    /// Overrides for some of the nodes.
-    #[serde(default, rename = "group", skip_serializing_if = "Vec::is_empty")]
-    pub groups: Vec<Group>,
-    /// Their settings.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub config: Settings,
-    /// The network between them.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub network: Network,
-    /// The scheduled faults.
-    #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
-    pub faults: Vec<Fault>,
-    /// The workload.
-    #[serde(default, rename = "work", skip_serializing_if = "Vec::is_empty")]
-    pub work: Vec<Work>,
-    /// Expectations in addition to the standard [checks](crate::check).
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub expect: Expect,
-}
+pub use work::{Churn, Event};
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
@@ -164,70 +148,6 @@ impl std::error::Error for Invalid {}
 impl Invalid {
     fn new(key: &str, value: impl fmt::Display, accepted: &str) -> Self {
         Self(format!("{key} is {value}, expected {accepted}"))
-    }
-}
-
-impl Scenario {
-    /// Parses a scenario. Prefer [`Trial::parse`], which supports every key of a scenario file.
-    ///
-    /// # Errors
-    /// Fails on invalid keys or values, and on entries that could never have an effect.
-    pub fn parse(text: &str) -> Result<Self, Invalid> {
-        Self::parse_with(text, &[])
-    }
-
-    /// Parses a scenario with overrides for keys such as `cluster.nodes` or `fault.0.at`.
-    ///
-    /// # Errors
-    /// See [`Scenario::parse`].
-    pub fn parse_with(text: &str, overrides: &[(&str, &str)]) -> Result<Self, Invalid> {
-        let trial = Trial::parse_with(text, overrides)?;
-        if trial.region_tags
-            || trial.audit
-            || trial.recovers
-            || !is_default(&trial.deployment)
-            || trial.state_visible_within.is_some()
-            || !trial.workloads.is_empty()
-            || !trial.host_faults.is_empty()
-            || trial.admission.is_some()
-            || !is_default(&trial.settings)
-            || !is_default(&trial.hardware)
-            || !trial.variants.is_empty()
-            || trial.has_names()
-        {
-            let problem = "some keys of this file do not fit in a `Scenario`";
-            return Err(Invalid(format!("{problem}: use `Trial::parse`")));
-        }
-        match trial.taken_for_failed {
-            None => Ok(trial.scenario),
-            Some(most) => {
-                let accepted = "none in a `Scenario`: `Trial::parse` reads it";
-                Err(Invalid::new("expect.taken_for_failed", most, accepted))
-            }
-        }
-    }
-
-    /// Returns TOML that [`Scenario::parse`] accepts.
-    #[must_use]
-    pub fn to_toml(&self) -> String {
-        toml::to_string(self).expect("every scenario is representable in TOML")
-    }
-
-    fn validate(&self) -> Result<(), Invalid> {
-        self.validate_with(&self.config.params()?)
-    }
-
-    fn validate_with(&self, params: &serf_core::Params) -> Result<(), Invalid> {
-        self.cluster.validate()?;
-        for (nth, group) in self.groups.iter().enumerate() {
-            group.validate(&format!("group.{nth}"), self.cluster.nodes)?;
-        }
-        self.network.validate("network")?;
-        for (nth, work) in self.work.iter().enumerate() {
-            work.validate(&format!("work.{nth}"), self.cluster.nodes)?;
-        }
-        payload::validate(self, params)?;
-        effect::validate(self)
     }
 }
 

@@ -1,14 +1,14 @@
 //! Puts the names of a scenario's members into texts that are written in terms of indices.
 
+use super::Nodes;
+use super::model::{Fault, Model};
 use super::selector::Census;
-use super::{Fault, Nodes, Trial};
 
 /// How many nodes a description names.
 const NAMED: usize = 3;
 
-impl Trial {
+impl Model {
     /// Returns the name that each node starts with.
-    #[doc(hidden)]
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         let list = self.roster.list(self.cluster.nodes);
@@ -16,7 +16,6 @@ impl Trial {
     }
 
     /// Returns `true` if the scenario gives its nodes names of their own.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_names(&self) -> bool {
         !self.roster.is_empty()
@@ -24,7 +23,6 @@ impl Trial {
 
     /// Describes the nodes of a fault by their names, or by the tag or region that they share. Returns
     /// `None` if the scenario has neither, or if the seed chooses the nodes.
-    #[doc(hidden)]
     #[must_use]
     pub fn targets(&self, fault: &Fault) -> Option<String> {
         if !self.has_names() && self.network.regions.is_none() {
@@ -41,7 +39,7 @@ impl Trial {
     pub(super) fn census(&self) -> Census<'_> {
         let roster = &self.roster;
         let count = self.cluster.nodes;
-        Census::new(roster, count, &self.network, &self.region_names)
+        Census::new(roster, count, &self.network)
     }
 
     /// Replaces each `node 7` and `nodes 3 and 7` in a text with names, if the scenario has any.

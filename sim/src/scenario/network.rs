@@ -19,9 +19,12 @@ pub struct BurstLoss {
 }
 
 /// Regions and the latency between them; see [`Regions`].
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Distances {
+    /// The name of each region. By default they are numbered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<String>,
     /// The size of each region, as a count or a percentage. Remaining nodes are in the first
     /// region.
     pub nodes: Vec<Part>,
@@ -115,7 +118,7 @@ impl Network {
         let of = (0u16..)
             .zip(&places.nodes)
             .flat_map(|(region, part)| std::iter::repeat_n(region, part.of(count)))
-            .take(super::Cluster::MOST)
+            .take(super::cluster::Cluster::MOST)
             .collect();
         let rows = places.distances.iter();
         let distances: Vec<Vec<_>> = rows
@@ -153,6 +156,14 @@ impl Network {
                     format!("{count} rows for {regions} regions"),
                     "a row for each region with a time for each region",
                 ));
+            }
+            if !places.names.is_empty() && places.names.len() != count {
+                let accepted = format!("one for each of the {count} regions");
+                return wrong(
+                    "regions.names",
+                    format!("{} names", places.names.len()),
+                    &accepted,
+                );
             }
         }
         Ok(())

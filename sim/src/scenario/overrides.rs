@@ -6,23 +6,13 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue, Error, ValueDeserializer};
 
-use super::admission::Rule;
-use super::deployment::Deployment;
-use super::hardware::Hardware;
-use super::host_fault::{HostFault, HostFaultKind};
 use super::mistakes::{check_forms, in_words};
-use super::roster::Roster;
-use super::settings::MoreSettings;
-use super::workload::Options;
-use super::{Invalid, Scenario, Trial, Workload, selector};
+use super::model::Model;
+use super::{Invalid, selector};
 
-/// A key of the `expect` table that [`Expect`](super::Expect) has no field for.
-const TAKEN_FOR_FAILED: &str = "taken_for_failed";
-
-/// Parses a scenario without validating it. All work is in `workloads` and all faults are in
-/// `host_faults`, in file order. Integers stay text until they are deserialised, so that any `u64`
-/// fits.
-pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Trial, Invalid> {
+/// Parses a scenario without validating it. Integers stay text until they are deserialised, so that any
+/// `u64` fits.
+pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Model, Invalid> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     if text.trim().is_empty() {
         let accepted = "TOML with `lasts` and `cluster.nodes` at least";
@@ -55,119 +45,8 @@ pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Trial, Inv
     })
 }
 
-fn read(mut root: Spanned<DeValue<'_>>) -> Result<Trial, Error> {
-    let mut most = None;
-    if let DeValue::Table(table) = root.get_mut()
-        && let Some(expect) = table.get_mut("expect")
-        && let DeValue::Table(expect) = expect.get_mut()
-        && let Some(value) = expect.remove(TAKEN_FOR_FAILED)
-    {
-        let number = u64::deserialize(ValueDeserializer::from(value));
-        let accepted = "expect.taken_for_failed: expected a whole number from 0 up";
-        most = Some(number.map_err(|_| serde::de::Error::custom(accepted))?);
-    }
-    let mut region_tags = false;
-    let mut state_visible_within = None;
-    let mut audit = false;
-    let mut recovers = false;
-    let mut deployment = Deployment::default();
-    let mut settings = MoreSettings::default();
-    let mut options = Vec::new();
-    let mut admission = None;
-    let mut kinds = Vec::new();
-    let mut variants = Vec::new();
-    let mut roster = Roster::default();
-    let mut hardware = Hardware::default();
-    let mut region_names = Vec::new();
-    if let DeValue::Table(table) = root.get_mut() {
-        if let Some(value) = table.remove("member") {
-            roster = Roster::deserialize(ValueDeserializer::from(value))?;
-        }
-        if let Some(value) = table.remove("hosts") {
-            hardware = Hardware::deserialize(ValueDeserializer::from(value))?;
-        }
-        if let Some(DeValue::Table(network)) = table.get_mut("network").map(Spanned::get_mut) {
-            region_names = take(network, "regions", "names")?.unwrap_or_default();
-        }
-        if let Some(value) = table.remove("variant") {
-            variants = Vec::deserialize(ValueDeserializer::from(value))?;
-        }
-        if let Some(value) = table.remove("admission") {
-            admission = Some(Rule::deserialize(ValueDeserializer::from(value))?);
-        }
-        if let Some(DeValue::Array(faults)) = table.get_mut("fault").map(Spanned::get_mut) {
-            for entry in faults.iter_mut() {
-                kinds.push(extract(entry, HostFaultKind::KEYS)?);
-            }
-        }
-        if let Some(value) = table.remove("deployment") {
-            deployment = Deployment::deserialize(ValueDeserializer::from(value))?;
-        }
-        state_visible_within = take(table, "expect", "state_visible_within")?;
-        audit = take(table, "expect", "audit")?.unwrap_or(false);
-        recovers = take(table, "expect", "recovers")?.unwrap_or(false);
-        region_tags = take(table, "cluster", "region_tags")?.unwrap_or(false);
-        if let Some(config) = table.get_mut("config") {
-            settings = extract(config, MoreSettings::KEYS)?;
-        }
-        if let Some(DeValue::Array(work)) = table.get_mut("work").map(Spanned::get_mut) {
-            for entry in work.iter_mut() {
-                options.push(extract(entry, Options::KEYS)?);
-            }
-        }
-    }
-    let mut scenario = Scenario::deserialize(ValueDeserializer::from(root))?;
-    let work = std::mem::take(&mut scenario.work).into_iter().zip(options);
-    let faults = std::mem::take(&mut scenario.faults).into_iter().zip(kinds);
-    Ok(Trial {
-        admission,
-        host_faults: faults
-            .map(|(schedule, kind)| HostFault { schedule, kind })
-            .collect(),
-        scenario,
-        taken_for_failed: most,
-        region_tags,
-        state_visible_within,
-        audit,
-        recovers,
-        deployment,
-        workloads: work
-            .map(|(work, options)| Workload { work, options })
-            .collect(),
-        settings,
-        variants,
-        roster,
-        hardware,
-        region_names,
-    })
-}
-
-/// Removes one key from a section of the file and deserialises it.
-fn take<'a, T: Deserialize<'a>>(
-    root: &mut DeTable<'a>,
-    section: &str,
-    key: &str,
-) -> Result<Option<T>, Error> {
-    let Some(DeValue::Table(table)) = root.get_mut(section).map(Spanned::get_mut) else {
-        return Ok(None);
-    };
-    let value = table.remove(key).map(ValueDeserializer::from);
-    value.map(T::deserialize).transpose()
-}
-
-/// Removes `keys` from a table and deserialises them.
-fn extract<'a, T: Deserialize<'a>>(
-    from: &mut Spanned<DeValue<'a>>,
-    keys: &[&str],
-) -> Result<T, Error> {
-    let mut taken = DeTable::new();
-    if let DeValue::Table(table) = from.get_mut() {
-        taken.extend(keys.iter().filter_map(|key| table.remove_entry(*key)));
-    }
-    T::deserialize(ValueDeserializer::from(Spanned::new(
-        from.span(),
-        DeValue::Table(taken),
-    )))
+fn read(root: Spanned<DeValue<'_>>) -> Result<Model, Error> {
+    Model::deserialize(ValueDeserializer::from(root))
 }
 
 /// Explains a syntax error, and recognises artefacts of editors and web pages.

@@ -2,14 +2,15 @@
 
 use serf_core::{CommandError, Params, QueryParams};
 
-use super::{Invalid, Scenario, keys};
+use super::model::Model;
+use super::{Invalid, keys};
 use crate::world::World;
 
 /// A size that no datagram can carry.
 const BEYOND: usize = 1 << 16;
 
 /// Rejects user events and queries that their senders would refuse as too large.
-pub(super) fn validate(scenario: &Scenario, params: &Params) -> Result<(), Invalid> {
+pub(super) fn validate(scenario: &Model, params: &Params) -> Result<(), Invalid> {
     let mut events = Vec::new();
     let mut queries = Vec::new();
     for (nth, work) in scenario.work.iter().enumerate() {
@@ -39,11 +40,15 @@ pub(super) fn validate(scenario: &Scenario, params: &Params) -> Result<(), Inval
             let sent = world.query(node, "query-9999999999", &vec![b'x'; payload], &params);
             !matches!(sent, Err(CommandError::TooLarge(_)))
         })
-    })
+    })?;
+    for (nth, work) in scenario.work.iter().enumerate() {
+        work.try_query(&format!("work.{nth}"), scenario.cluster.nodes, params)?;
+    }
+    Ok(())
 }
 
 /// Returns a world with one default node and one node per group, none of them joined.
-fn one_of_each_kind(scenario: &Scenario, params: &Params) -> World {
+fn one_of_each_kind(scenario: &Model, params: &Params) -> World {
     let builder = World::builder(0).params(params.clone()).unchecked();
     let mut world = builder.build();
     for node in 0..=scenario.groups.len() {

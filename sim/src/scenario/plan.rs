@@ -6,7 +6,8 @@ use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Fault, Network, Node, Nodes};
+use super::model::{Fault, Network};
+use super::{Node, Nodes};
 use crate::Op;
 use crate::engine::lasting::LastingId;
 use crate::rng::{Domain, generator};

@@ -9,7 +9,7 @@ use serf_core::wire::Wires;
 /// The implementation that a node stands for. It applies on top of the profile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Preset {
+pub enum Preset {
     /// This implementation.
     Default,
     /// A model of HashiCorp's agent. `tests/fidelity/run.py` compares it with real ones. No setting

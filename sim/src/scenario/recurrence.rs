@@ -31,12 +31,12 @@ const KINDS: [&str; 15] = [
 /// How often a fault strikes a node, and for how long.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Recurrence {
+pub struct Recurrence {
     /// The mean time from the end of one occurrence to the start of the next. The times are
     /// exponentially distributed.
-    pub(super) every: Span,
+    pub every: Span,
     /// The distribution of durations.
-    pub(super) lasts: Times,
+    pub lasts: Times,
 }
 
 impl Recurrence {

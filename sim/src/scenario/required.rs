@@ -3,8 +3,9 @@
 use std::fmt::Display;
 
 use super::judge::ONE_CLUSTER;
+use super::model::{Fault, Model};
 use super::report::{INTERVENTIONS, WRONG_AGAIN, WRONG_VIEWS, quantile};
-use super::{Fault, Report, Standard, Trial};
+use super::{Report, Standard};
 use crate::check::Freshness;
 
 /// A requirement of a run and its result.
@@ -17,12 +18,12 @@ pub struct Required {
     pub found: String,
 }
 
-impl Trial {
+impl Model {
     /// Returns a description of each requirement.
     #[must_use]
     pub fn requirements(&self) -> Vec<String> {
         let report = Report {
-            nodes: self.scenario.cluster.nodes,
+            nodes: self.cluster.nodes,
             ..Report::default()
         };
         self.required(&report)
@@ -35,16 +36,19 @@ impl Trial {
     #[must_use]
     pub fn missed(&self, report: &Report) -> Vec<String> {
         let happened = |name: &&str| report.faults.contains_key(*name);
-        let faults = self.scenario.faults.iter().enumerate();
+        let faults = self.faults.iter().enumerate();
         let is_missed = |fault: &Fault| {
             let counted = fault.counted();
             !counted.is_empty() && !counted.iter().any(happened)
         };
-        let single = faults.filter(|(_, fault)| is_missed(fault));
-        let single = single.map(|(nth, fault)| format!("fault.{nth}, {}", fault.label()));
-        let recurring = self.recurring().filter(|fault| is_missed(fault));
-        let recurring = recurring.map(|fault| format!("the recurring {}", fault.label()));
-        single.chain(recurring).collect()
+        let describe = |(nth, fault): (usize, &Fault)| match fault.recur {
+            Some(_) => format!("the recurring {}", fault.kind().replace('_', " ")),
+            None => format!("fault.{nth}, {}", fault.label()),
+        };
+        faults
+            .filter(|(_, fault)| is_missed(fault))
+            .map(describe)
+            .collect()
     }
 
     /// Returns each requirement of a successful run, with its result.
@@ -56,7 +60,7 @@ impl Trial {
             let found = found.to_string();
             all.push(Required { what, found });
         };
-        let expect = &self.scenario.expect;
+        let expect = &self.expect;
         let count = |what| report.tally(what).unwrap_or(0);
         let most = |times: &[f64]| quantile(times, 1.0).unwrap_or_default();
         let judged = |what| format!("{} judged", count(what));
@@ -82,11 +86,11 @@ impl Trial {
             };
             add(what, &found);
         }
-        if let Some(bound) = self.taken_for_failed {
+        if let Some(bound) = self.expect.taken_for_failed {
             let what = format!("at most {bound} running nodes are taken for failed");
             add(&what, &count("running nodes taken for failed"));
         }
-        if let Some(bound) = self.state_visible_within {
+        if let Some(bound) = self.expect.state_visible_within {
             let what = format!("key-value writes are visible at all nodes within {bound}");
             add(&what, &count(Freshness::JUDGED));
         }
@@ -127,14 +131,14 @@ impl Trial {
             };
             add(ONE_CLUSTER, &found);
         }
-        if self.recovers {
+        if self.expect.recovers {
             let what = "the cluster recovers, and then handles fresh work";
             add(
                 what,
                 &format!("after {} interventions", count(INTERVENTIONS)),
             );
         }
-        if self.audit {
+        if self.expect.audit {
             let what =
                 "counters, events and timeouts are exact, and a calm cluster needs no fallback";
             add(what, &format!("{} s were calm", count("calm seconds")));

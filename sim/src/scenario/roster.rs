@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serf_core::{Name, Params, Tags, tags};
 
+use super::model::Cluster;
 use super::preset::Preset;
-use super::{Cluster, Invalid, is_default};
+use super::{Invalid, is_default};
 use crate::World;
 use crate::network::places::{DIMENSIONS, Place, Places};
 
@@ -49,7 +50,7 @@ impl Coordinate {
 /// The members of a scenario, in the order of their indices. Without any, nodes have default names.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(super) struct Roster(Vec<Member>);
+pub struct Roster(Vec<Member>);
 
 /// One node of a roster.
 pub(super) struct Listed<'a> {

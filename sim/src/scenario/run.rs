@@ -5,9 +5,10 @@ use std::time::Duration;
 use serf_core::Instant;
 
 use super::heal::heal;
+use super::model::Model;
 use super::reach::Reach;
 use super::report::{Report, WRONG_AGAIN, WRONG_VIEWS, count};
-use super::{Recorder, Scenario, Trial, fresh_work};
+use super::{Recorder, fresh_work};
 use crate::Failure;
 use crate::check::{Check, Queries, settling_time};
 use crate::hosts::Usage;
@@ -41,7 +42,7 @@ const MAX_DEADLINES: u32 = 8;
 /// How long a run continues after the settling time: three full checks.
 pub(super) const TAIL: Duration = Duration::from_secs(15);
 
-impl Scenario {
+impl Model {
     /// Runs the scenario until it ends or fails.
     #[must_use]
     pub fn run(&self, seed: u64) -> Report {
@@ -54,20 +55,8 @@ impl Scenario {
         self.run_observed(seed, Vec::new(), watch).0
     }
 
-    /// Like [`Scenario::run_watched`], with additional checks. Also returns the final world, for
+    /// Like [`Model::run_watched`], with additional checks. Also returns the final world, for
     /// [`World::find_check`].
-    pub fn run_observed(
-        &self,
-        seed: u64,
-        checks: Vec<Box<dyn Check>>,
-        watch: &mut dyn FnMut(Progress) -> bool,
-    ) -> (Report, World) {
-        Trial::from(self.clone()).run_observed(seed, checks, watch)
-    }
-}
-
-impl Trial {
-    /// See [`Scenario::run_observed`].
     pub fn run_observed(
         &self,
         seed: u64,
@@ -77,8 +66,7 @@ impl Trial {
         self.run_world(seed, self.world(seed, checks), watch)
     }
 
-    /// Like [`Trial::run_observed`], with an application on every node.
-    #[doc(hidden)]
+    /// Like [`Model::run_observed`], with an application on every node.
     pub fn run_hosting(
         &self,
         seed: u64,
@@ -189,7 +177,7 @@ impl Trial {
                     .failure(&expected, format!("{split}{}", run.world.views())),
             );
         }
-        if !self.recovers {
+        if !self.expect.recovers {
             return failure.map_or_else(|| run.until(total), Err);
         }
 
@@ -212,16 +200,13 @@ impl Trial {
         }
         match run.report.stopped {
             true => Ok(()),
-            false => fresh_work::run(run.world, joining_time(run.world), self.audit),
+            false => fresh_work::run(run.world, joining_time(run.world), self.expect.audit),
         }
     }
 
     /// Returns when the last work ends.
     pub(super) fn busy_until(&self) -> Duration {
-        let work = self
-            .work
-            .iter()
-            .chain(self.workloads.iter().map(|it| &it.work));
+        let work = self.work.iter();
         work.map(|it| it.end(self.lasts.0))
             .max()
             .unwrap_or_default()
@@ -317,10 +302,14 @@ impl Run<'_> {
     }
 }
 
-impl Scenario {
-    /// Returns when the last fault ends. A query is not a fault.
-    pub(super) fn calm_from(&self) -> Duration {
-        let faults = self.faults.iter().filter(|fault| fault.query.is_none());
+impl Model {
+    /// Returns when the last fault ends that delays convergence.
+    #[must_use]
+    pub fn calm_from(&self) -> Duration {
+        let faults = self
+            .faults
+            .iter()
+            .filter(|fault| fault.delays_convergence());
         let faults = faults.map(|fault| fault.end(self.cluster.nodes).unwrap_or(fault.at.0));
         let work = self.work.iter();
         let work = work.filter_map(|work| work.disturbs_until(self.lasts.0));

@@ -8,9 +8,10 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeValue, ValueDeserializer};
 
+use super::model::{Cluster, Distances, Network};
 use super::nodes::text;
 use super::roster::{Listed, Roster};
-use super::{Cluster, Distances, Invalid, Network, Part};
+use super::{Invalid, Part};
 
 /// The tables that contain selections.
 const TABLES: [&str; 6] = [
@@ -51,12 +52,11 @@ pub(super) struct Census<'a> {
 }
 
 impl<'a> Census<'a> {
-    pub(super) fn new(
-        roster: &'a Roster,
-        count: usize,
-        network: &Network,
-        names: &[String],
-    ) -> Self {
+    pub(super) fn new(roster: &'a Roster, count: usize, network: &Network) -> Self {
+        let names = network
+            .regions
+            .as_ref()
+            .map_or(&[][..], |regions| &regions.names);
         let name = |region: usize| {
             names
                 .get(region)
@@ -206,8 +206,7 @@ pub(super) fn resolve(root: &DeValue<'_>) -> Result<Vec<(String, String)>, Inval
     roster.validate(count)?;
     let network = regions_of(root);
     network.validate("network")?;
-    let names = at(root, &["network", "regions", "names"]).and_then(read::<Vec<String>>);
-    let census = Census::new(&roster, count, &network, &names.unwrap_or_default());
+    let census = Census::new(&roster, count, &network);
     for (key, value) in found {
         let nodes = indices(&census, &key, value)?;
         overrides.push((key, nodes));
@@ -230,12 +229,8 @@ fn read<'i, T: Deserialize<'i>>(value: &Spanned<DeValue<'i>>) -> Option<T> {
 
 /// Returns a network that has only the file's regions.
 fn regions_of(root: &DeValue<'_>) -> Network {
-    let mut regions = at(root, &["network", "regions"]).cloned();
-    if let Some(DeValue::Table(table)) = regions.as_mut().map(Spanned::get_mut) {
-        table.remove("names");
-    }
     Network {
-        regions: regions.as_ref().and_then(read::<Distances>),
+        regions: at(root, &["network", "regions"]).and_then(read::<Distances>),
         ..Network::default()
     }
 }

@@ -1,7 +1,7 @@
 //! The settings of the nodes of a scenario.
 
 use serde::{Deserialize, Serialize};
-use serf_core::{Config, Lifeguard, Params};
+use serf_core::{Config, ConfigError, Lifeguard, Params};
 
 use super::preset::Preset;
 use super::{Invalid, Span, Speaks};
@@ -31,6 +31,10 @@ macro_rules! settings {
         pub struct Settings {
             #[serde(default, skip_serializing_if = "super::is_default")]
             pub profile: Profile,
+            pub preset: Option<Preset>,
+            /// See [`Config::with_detection_time`].
+            pub detection_time: Option<Span>,
+            pub wires: Option<Speaks>,
             $(#[serde(skip_serializing_if = "Option::is_none")] pub $time: Option<Span>,)*
             $(#[serde(skip_serializing_if = "Option::is_none")] pub $number: Option<$type>,)*
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -42,23 +46,6 @@ macro_rules! settings {
         }
 
         impl Settings {
-            /// Returns the overrides that match `config`, except for `max_coordinates`.
-            #[must_use]
-            pub fn of(config: &Config) -> Self {
-                let mut lan = Config::lan();
-                let on = config.lifeguard;
-                lan.max_coordinates = config.max_coordinates;
-                Self {
-                    profile: Profile::Lan,
-                    $($time: (config.$time != lan.$time).then_some(Span(config.$time)),)*
-                    $($number: (config.$number != lan.$number).then_some(config.$number),)*
-                    lifeguard_probe: (on.probe != lan.lifeguard.probe).then_some(on.probe),
-                    lifeguard_suspicion: (on.suspicion != lan.lifeguard.suspicion)
-                        .then_some(on.suspicion),
-                    lifeguard_buddy: (on.buddy != lan.lifeguard.buddy).then_some(on.buddy),
-                }
-            }
-
             /// Returns the profile's settings, without the overrides.
             fn defaults(&self) -> Config {
                 let mut config = match self.profile {
@@ -71,13 +58,14 @@ macro_rules! settings {
             }
 
             /// Returns `config` with these overrides. The profile is not one.
-            pub(super) fn replace_in(&self, mut config: Config) -> Config {
+            fn replace_in(&self, mut config: Config) -> Config {
                 $(if let Some(Span(time)) = self.$time {
                     config.$time = time;
                 })*
                 $(if let Some(number) = self.$number {
                     config.$number = number;
                 })*
+                config.wires = self.wires.map_or(config.wires, Speaks::wires);
                 let on = config.lifeguard;
                 config.lifeguard = Lifeguard {
                     probe: self.lifeguard_probe.unwrap_or(on.probe),
@@ -93,14 +81,15 @@ macro_rules! settings {
 settings! {
     times: probe_interval, probe_timeout, refusal_timeout, gossip_interval, gossip_to_dead, push_pull_interval,
         stream_timeout, dead_reclaim, broadcast_timeout, leave_propagate_delay,
-        reconnect_interval, reconnect_timeout, tombstone_timeout, reap_interval;
+        reconnect_interval, reconnect_timeout, tombstone_timeout, reap_interval, flap_timeout;
     numbers: indirect_checks: u8, stream_ping: bool, suspicion_mult: u32, suspicion_max_mult: u32,
         awareness_max: u8, gossip_burst: u8, gossip_nodes: u8, retransmit_mult: u32, user_event_size_limit: usize,
         event_buffer: u64, query_buffer: u64, coordinates: bool, max_coordinates: u32,
         state_size_limit: usize, state_total_limit: usize, resolve_conflicts: bool,
         packet_budget: usize, max_stream_message: usize,
         max_inbound_streams: usize, max_members: u32, max_helper_probes: usize,
-        max_pending_actions: usize;
+        max_pending_actions: usize, query_size_limit: usize, query_response_size_limit: usize,
+        compress_packets: bool, compress_streams: bool, verify_incoming: bool, verify_outgoing: bool;
 }
 
 impl Settings {
@@ -109,47 +98,18 @@ impl Settings {
     /// # Errors
     /// Names the key that is out of range.
     pub fn params(&self) -> Result<Params, Invalid> {
-        MoreSettings::default().params(self)
+        self.apply(self.defaults())
+            .and_then(Params::new)
+            .map_err(|error| Invalid(format!("config.{error}")))
     }
-}
 
-/// Defines [`MoreSettings`] from each key, its type, and its conversion to the field of [`Config`].
-macro_rules! more_settings {
-    ($($key:ident: $type:ty $(=> $convert:expr)?,)*) => {
-        /// The keys of `[config]` that [`Settings`] cannot gain without breaking struct literals.
-        #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-        pub(super) struct MoreSettings {
-            /// See [`Config::with_detection_time`]. It is applied last, as in the agent.
-            pub(super) detection_time: Option<Span>,
-            /// It is applied to the profile, before all other keys.
-            pub(super) preset: Option<Preset>,
-            $($key: Option<$type>,)*
+    /// Applies all keys but the profile: the preset first and, as in the agent, the detection time last.
+    pub(super) fn apply(&self, base: Config) -> Result<Config, ConfigError> {
+        let preset = self.preset.unwrap_or(Preset::Default);
+        let config = self.replace_in(preset.apply(base));
+        match self.detection_time {
+            Some(Span(time)) => config.with_detection_time(time),
+            None => Ok(config),
         }
-
-        impl MoreSettings {
-            pub(super) const KEYS: &[&str] = &["detection_time", "preset", $(stringify!($key)),*];
-
-            pub(super) fn params(&self, base: &Settings) -> Result<Params, Invalid> {
-                let preset = self.preset.unwrap_or(Preset::Default);
-                let mut config = base.replace_in(preset.apply(base.defaults()));
-                $(config.$key = self.$key$(.map($convert))?.unwrap_or(config.$key);)*
-                let invalid = |error| Invalid(format!("config.{error}"));
-                if let Some(Span(time)) = self.detection_time {
-                    config = config.with_detection_time(time).map_err(invalid)?;
-                }
-                Params::new(config).map_err(invalid)
-            }
-        }
-    };
-}
-
-more_settings! {
-    query_size_limit: usize,
-    query_response_size_limit: usize,
-    flap_timeout: Span => |span| span.0,
-    wires: Speaks => Speaks::wires,
-    compress_packets: bool,
-    compress_streams: bool,
-    verify_incoming: bool,
-    verify_outgoing: bool,
+    }
 }

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use serf_core::tags;
 
+use super::model::Model;
 use super::plan::{Plan, draws};
 use super::reach::Reach;
-use super::{Recorder, Trial, keys};
+use super::{Recorder, keys};
 use crate::check::Check;
 use crate::world::hosting::Application;
 use crate::{Failure, Op, World};
 
-impl Trial {
+impl Model {
     /// Creates the scenario's world, at time zero.
     pub(super) fn world(&self, seed: u64, checks: Vec<Box<dyn Check>>) -> Result<World, Failure> {
         self.world_with(seed, checks, None)
@@ -66,14 +67,7 @@ impl Trial {
                 }
             }
         }
-        for fault in &self.host_faults {
-            if let Some(snapshot_nodes) = fault.schedule.snapshot_nodes() {
-                for node in snapshot_nodes.pick(world.len(), &mut draws(seed, fault)) {
-                    world.keep_snapshot(node);
-                }
-            }
-        }
-        world.hosts.attended = self.recovers;
+        world.hosts.attended = self.expect.recovers;
         self.deployment.apply(&mut world, seed);
         if let Some(rule) = &self.admission {
             rule.apply(&mut world, seed);
@@ -81,7 +75,7 @@ impl Trial {
         if self.has_queries() {
             world.answer_queries();
         }
-        if self.region_tags {
+        if self.cluster.region_tags {
             self.tag_regions(&mut world)
                 .map_err(|error| wrong(&empty, error))?;
         }
@@ -143,14 +137,8 @@ impl Trial {
             let rng = &mut draws(seed, fault);
             fault.plan(&mut Plan::of(fault, world, &self.network, rng));
         }
-        for fault in &self.host_faults {
-            fault.plan(world, &self.network, &mut draws(seed, fault));
-        }
         for work in &self.work {
             work.plan(world, self.lasts.0, &mut draws(seed, work));
-        }
-        for workload in &self.workloads {
-            workload.plan(world, self.lasts.0, &mut draws(seed, workload));
         }
     }
 }

@@ -7,58 +7,46 @@ use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 
-use super::{Nodes, Scenario, Span};
+use super::model::{Fault, Model};
+use super::{Nodes, Span};
 
-/// The result of [`shrink`].
-#[derive(Debug, Clone, PartialEq)]
-pub struct Shrunk {
-    /// The smallest scenario found.
-    pub scenario: Scenario,
-    /// The number of candidates that were tried.
-    pub tried: usize,
-}
-
-/// Minimises a failing scenario, calling `fails` at most `limit` times.
-///
-/// It removes faults, work, nodes, time and settings. It keeps the causes of the failure: if the
-/// original passes without one of its settings or network properties, without its groups or without its
-/// faults, then so does the result. It also avoids candidates that would fail trivially: expectations
-/// keep enough time, leaves can complete, and moved nodes can reclaim their names.
-pub fn shrink(
-    scenario: &Scenario,
-    limit: usize,
-    fails: &mut dyn FnMut(&Scenario) -> bool,
-) -> Shrunk {
-    let mut tries = Tries {
-        fails,
-        tried: 0,
-        limit,
-    };
-    let mut best = scenario.clone();
-    let mut causes = Cause::all(scenario);
-    causes.retain(|cause| tries.fails(&cause.removed_from(scenario)) == Some(false));
-    while let Some(smaller) = candidates(&best)
-        .into_iter()
-        .find(|candidate| tries.fails_because(candidate, &causes))
-    {
-        best = smaller;
-    }
-    Shrunk {
-        scenario: best,
-        tried: tries.tried,
+impl Model {
+    /// Minimises a failing scenario, calling `fails` at most `limit` times. Returns the smallest one
+    /// that was found, and the number of candidates that were tried.
+    ///
+    /// It removes faults, work, nodes, time and settings. It keeps the causes of the failure: if the
+    /// original passes without one of its settings or network properties, without its groups or without its
+    /// faults, then so does the result. It also avoids candidates that would fail trivially: expectations
+    /// keep enough time, leaves can complete, and moved nodes can reclaim their names.
+    pub fn shrink(&self, limit: usize, fails: &mut dyn FnMut(&Self) -> bool) -> (Self, usize) {
+        let mut tries = Tries {
+            fails,
+            tried: 0,
+            limit,
+        };
+        let mut best = self.clone();
+        let mut causes = Cause::all(self);
+        causes.retain(|cause| tries.fails(&cause.removed_from(self)) == Some(false));
+        while let Some(smaller) = candidates(&best)
+            .into_iter()
+            .find(|candidate| tries.fails_because(candidate, &causes))
+        {
+            best = smaller;
+        }
+        (best, tries.tried)
     }
 }
 
 /// Runs candidates, up to a limit.
 struct Tries<'a> {
-    fails: &'a mut dyn FnMut(&Scenario) -> bool,
+    fails: &'a mut dyn FnMut(&Model) -> bool,
     tried: usize,
     limit: usize,
 }
 
 impl Tries<'_> {
     /// Returns `None` if the scenario is invalid, or no try is left.
-    fn fails(&mut self, scenario: &Scenario) -> Option<bool> {
+    fn fails(&mut self, scenario: &Model) -> Option<bool> {
         if self.tried >= self.limit {
             return None;
         }
@@ -67,7 +55,7 @@ impl Tries<'_> {
     }
 
     /// Returns `true` if the scenario fails, and needs each of the causes for that.
-    fn fails_because(&mut self, scenario: &Scenario, causes: &[Cause]) -> bool {
+    fn fails_because(&mut self, scenario: &Model, causes: &[Cause]) -> bool {
         let mut others = causes.iter().map(|it| it.removed_from(scenario));
         others.clone().all(|it| it != *scenario)
             && self.fails(scenario) == Some(true)
@@ -84,7 +72,7 @@ enum Cause {
 }
 
 impl Cause {
-    fn all(scenario: &Scenario) -> Vec<Self> {
+    fn all(scenario: &Model) -> Vec<Self> {
         let settings = keys(&scenario.config).into_iter().map(Self::Setting);
         let network = keys(&scenario.network).into_iter().map(Self::Network);
         let groups = (!scenario.groups.is_empty()).then_some(Self::Groups);
@@ -96,7 +84,7 @@ impl Cause {
             .collect()
     }
 
-    fn removed_from(&self, scenario: &Scenario) -> Scenario {
+    fn removed_from(&self, scenario: &Model) -> Model {
         let mut less = scenario.clone();
         match self {
             Self::Setting(key) => less.config = without(&scenario.config, key),
@@ -109,9 +97,9 @@ impl Cause {
 }
 
 /// Returns smaller candidates, with the largest reductions first.
-fn candidates(from: &Scenario) -> Vec<Scenario> {
+fn candidates(from: &Model) -> Vec<Model> {
     let mut out = Vec::new();
-    let mut offer = |change: &dyn Fn(&mut Scenario)| {
+    let mut offer = |change: &dyn Fn(&mut Model)| {
         let mut smaller = from.clone();
         change(&mut smaller);
         if smaller != *from {
@@ -160,7 +148,7 @@ fn candidates(from: &Scenario) -> Vec<Scenario> {
 }
 
 /// A callback that receives each reduction.
-type Offer<'a> = dyn FnMut(&dyn Fn(&mut Scenario)) + 'a;
+type Offer<'a> = dyn FnMut(&dyn Fn(&mut Model)) + 'a;
 
 /// Returns the keys that are set in a table of the scenario.
 fn keys(part: &impl Serialize) -> Vec<String> {
@@ -180,7 +168,7 @@ fn without<T: Serialize + DeserializeOwned>(part: &T, key: &str) -> T {
 }
 
 /// Offers to remove one node from one selection of a fault.
-fn fewer(from: &Scenario, offer: &mut Offer<'_>, fault: usize, set: usize) {
+fn fewer(from: &Model, offer: &mut Offer<'_>, fault: usize, set: usize) {
     let mut faults = from.faults.clone();
     let Some(Nodes::These(nodes)) = faults[fault].nodes_mut().into_iter().nth(set).cloned() else {
         return;
@@ -200,12 +188,12 @@ fn fewer(from: &Scenario, offer: &mut Offer<'_>, fault: usize, set: usize) {
 }
 
 /// Resizes the cluster, and drops references to the removed nodes.
-fn with_nodes(scenario: &mut Scenario, nodes: usize) {
+fn with_nodes(scenario: &mut Model, nodes: usize) {
     scenario.cluster.nodes = nodes;
     scenario.cluster.late = scenario.cluster.late.min(nodes - 1);
     let keep = |set: &mut Nodes| set.keep(nodes);
     scenario.groups.retain_mut(|it| keep(&mut it.nodes));
-    let there = |it: &mut super::Fault| {
+    let there = |it: &mut Fault| {
         let mut singles = it.singles_mut().into_iter();
         singles.all(|(_, node)| node.index(nodes).is_some())
     };

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use super::workload::Options;
-use super::{Fault, HostFault, Invalid, Trial, Work};
+use super::Invalid;
+use super::model::{Fault, Model, Work};
 
 /// The approximate bytes of a scheduled operation, without its payload.
 const OPERATION: f64 = 256.0;
@@ -26,32 +26,25 @@ impl Entry {
     }
 }
 
-impl Trial {
+impl Model {
     /// Estimates the bytes of memory that the scheduled faults and work take, besides the nodes.
-    #[doc(hidden)]
     #[must_use]
     pub fn schedule_bytes(&self) -> u64 {
         entries(self).iter().map(Entry::bytes).sum::<f64>() as u64
     }
 }
 
-fn entries(trial: &Trial) -> Vec<Entry> {
-    let plain = Options::default();
-    let count = trial.cluster.nodes;
+fn entries(trial: &Model) -> Vec<Entry> {
     let faults = trial.faults.iter().enumerate();
-    let faults = faults.map(|(nth, it)| fault(nth, it, count));
-    let others = (trial.faults.len()..).zip(&trial.host_faults);
-    let faults = faults.chain(others.map(|(nth, it)| host_fault(nth, it, count)));
-    let workloads = trial.workloads.iter().map(|it| (&it.work, &it.options));
-    let all = trial.work.iter().map(|it| (it, &plain)).chain(workloads);
-    let all = all
-        .enumerate()
-        .map(|(nth, (it, options))| work(nth, it, options, trial));
-    faults.chain(all).collect()
+    let faults = faults.map(|(nth, entry)| fault(nth, entry, trial.cluster.nodes));
+    let all_work = trial.work.iter().enumerate();
+    faults
+        .chain(all_work.map(|(nth, entry)| work(nth, entry, trial)))
+        .collect()
 }
 
-/// Checks a trial that is valid otherwise, and still has its faults and work in file order.
-pub(super) fn validate(trial: &Trial) -> Result<(), Invalid> {
+/// Checks a scenario that is valid otherwise.
+pub(super) fn validate(trial: &Model) -> Result<(), Invalid> {
     let entries = entries(trial);
     let total: f64 = entries.iter().map(Entry::bytes).sum();
     let largest = entries
@@ -81,39 +74,31 @@ fn fault(nth: usize, fault: &Fault, count: usize) -> Entry {
         2.0 * it.nodes.len(count) as f64 * turns(lasts, it.stops.0 + it.runs.0)
     } else if let Some(it) = &fault.slander {
         turns(lasts, it.every.0)
+    } else if let Some(recur) = &fault.recur {
+        2.0 * fault.targets().len(count) as f64 * lasts.as_secs_f64() * recur.rate()
     } else {
         0.0
     };
     Entry {
         key: format!("fault.{nth}"),
         operations,
-        payload: 0,
+        // A partition lists all nodes.
+        payload: fault.partition.as_ref().map_or(0, |_| count / 4),
         advice: "shorten its `for`, or repeat it less often or on fewer nodes",
     }
 }
 
-fn host_fault(nth: usize, it: &HostFault, count: usize) -> Entry {
-    let mut entry = fault(nth, &it.schedule, count);
-    if let Some(recur) = &it.kind.recur {
-        let lasts = it.schedule.lasts.unwrap_or_default().0.as_secs_f64();
-        entry.operations = 2.0 * it.targets().len(count) as f64 * lasts * recur.rate();
-        // A partition lists all nodes.
-        entry.payload = it.schedule.partition.as_ref().map_or(0, |_| count / 4);
-    }
-    entry
-}
-
-fn work(nth: usize, work: &Work, options: &Options, trial: &Trial) -> Entry {
+fn work(nth: usize, work: &Work, trial: &Model) -> Entry {
     let during = work.end(trial.lasts.0).saturating_sub(work.from.0);
-    let mut operations = turns(during, work.every.0) * options.burst.unwrap_or(1) as f64;
+    let mut operations = turns(during, work.every.0) * work.burst.unwrap_or(1) as f64;
     if work.join.is_some() || work.leave.is_some() {
         operations = operations.min(trial.cluster.nodes as f64);
     }
-    let writes = options.state.as_ref();
+    let writes = work.state.as_ref();
     let payloads = [
         work.event.as_ref().map(|it| it.payload),
         work.query.as_ref().map(|it| it.payload),
-        options.message.as_ref().map(|it| it.payload.into()),
+        work.message.as_ref().map(|it| it.payload.into()),
         writes.map(|it| it.size.saturating_mul(it.batch.unwrap_or(1).min(it.keys))),
     ];
     Entry {

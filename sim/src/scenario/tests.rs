@@ -37,11 +37,11 @@ fn scenarios_round_trip_through_toml() {
 
 #[test]
 fn built_in_scenarios_scale_with_the_cluster_size() {
-    for builtin in builtins() {
+    for builtin in Builtin::all() {
         for nodes in ["500", "10000", "100000"] {
-            let scenario = Scenario::parse_with(builtin.toml, &[("cluster.nodes", nodes)]);
+            let scenario = Trial::parse_with(builtin.toml, &[("cluster.nodes", nodes)]);
             let scenario = scenario.unwrap_or_else(|error| panic!("{}: {error}", builtin.name));
-            for group in scenario.groups {
+            for group in &scenario.groups {
                 let few = matches!(group.nodes, Nodes::Range(_, Some(End::At(Node(0..)))));
                 assert!(!few, "{} has a group of a fixed size", builtin.name);
             }
@@ -171,10 +171,10 @@ event.payload = 10
 [expect]
 detected_within = "1s"
 "#;
-    let scenario = Scenario::parse(text).expect("it is valid");
-    let fails = |it: &Scenario| it.run(1).failure.is_some_and(|it| it.at > 0.0);
+    let scenario = Trial::parse(text).expect("it is valid");
+    let fails = |it: &Trial| it.run(1).failure.is_some_and(|it| it.at > 0.0);
     assert!(fails(&scenario));
-    let small = shrink(&scenario, 300, &mut |it| fails(it)).scenario;
+    let small = scenario.shrink(300, &mut |it| fails(it));
     assert!(small.work.is_empty(), "{}", small.to_toml());
     assert!(small.cluster.nodes <= 6, "{}", small.to_toml());
     assert!(small.faults.len() <= 1, "{}", small.to_toml());
@@ -202,13 +202,13 @@ move.nodes = [3]
 [expect]
 converged_within = "2m"
 "#;
-    let scenario = Scenario::parse(text).expect("it is valid");
+    let scenario = Trial::parse(text).expect("it is valid");
     assert!(scenario.run(1).held());
-    let small = shrink(&scenario, 1_000, &mut |it| it.faults.len() == 2).scenario;
+    let small = scenario.shrink(1_000, &mut |it| it.faults.len() == 2);
     let report = small.run(1);
     assert!(report.held(), "{}{report}", small.to_toml());
     assert!(small.lasts < scenario.lasts && small.faults[1].at < scenario.faults[1].at);
-    assert_eq!(small.lasts.0, small.least());
+    assert_eq!(small.lasts.0, small.model().least());
 }
 
 #[test]
@@ -464,11 +464,11 @@ network = { loss = 0.1, mtu = 1400 }
 at = "1s"
 poison = { by = 1, nodes = 2, time = 9223372036854775808 }
 "#;
-    let scenario = Scenario::parse(text).expect("it is valid");
-    let mut needed = |it: &Scenario| {
+    let scenario = Trial::parse(text).expect("it is valid");
+    let mut needed = |it: &Trial| {
         it.config.gossip_nodes == Some(4) && it.network.mtu == Some(1400) && !it.faults.is_empty()
     };
-    let small = shrink(&scenario, 500, &mut needed).scenario;
+    let small = scenario.shrink(500, &mut needed);
     assert_eq!(small.config.packet_budget, None);
     assert_eq!(small.network.loss, Share(0.0));
 }

@@ -3,24 +3,28 @@
 use serde::{Deserialize, Serialize};
 use serf_core::{Config, Params};
 
+use super::model::{Cluster, Settings};
 use super::preset::Preset;
 use super::settings::Profile;
-use super::{Cluster, Invalid, Nodes, Settings, Span};
+use super::{Invalid, Nodes, Span};
 use crate::World;
 
 /// Differences of some nodes from `[config]`. Later variants add to earlier ones.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Variant {
-    pub(super) nodes: Nodes,
+pub struct Variant {
+    /// The nodes that differ.
+    pub nodes: Nodes,
     /// See [`Config::with_detection_time`].
-    pub(super) detection_time: Option<Span>,
-    pub(super) preset: Option<Preset>,
+    pub detection_time: Option<Span>,
+    /// The preset, which applies before `config`.
+    pub preset: Option<Preset>,
     /// Whether they have the tree but no batches, like version 0.1.2.
     #[serde(default, skip_serializing_if = "super::is_default")]
-    pub(super) without_batches: bool,
+    pub without_batches: bool,
+    /// Settings that replace those of `[config]`.
     #[serde(default, skip_serializing_if = "super::is_default")]
-    pub(super) config: Settings,
+    pub config: Settings,
 }
 
 impl Variant {
@@ -67,7 +71,7 @@ impl Variant {
 
     fn params(&self, base: &Config) -> Result<Params, serf_core::ConfigError> {
         let preset = self.preset.unwrap_or(Preset::Default);
-        let mut config = self.config.replace_in(preset.apply(base.clone()));
+        let mut config = self.config.apply(preset.apply(base.clone()))?;
         if let Some(Span(time)) = self.detection_time {
             config = config.with_detection_time(time)?;
         }

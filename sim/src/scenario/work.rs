@@ -1,12 +1,15 @@
 //! The workload of a scenario.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
+use serf_core::Params;
 
 use super::plan::{return_empty, start_and_join};
 use super::value::only_one;
+use super::workload::{Message, Writes};
 use super::{Affected, Invalid, Nodes, Query, Span};
 use crate::Op;
 use crate::rng::below;
@@ -42,6 +45,20 @@ pub struct Work {
     /// A node stops and later rejoins.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub churn: Option<Churn>,
+    /// The number of operations that the chosen node performs at once.
+    pub burst: Option<usize>,
+    /// A node writes keys.
+    pub state: Option<Writes>,
+    /// A node sends a direct message.
+    pub message: Option<Message>,
+    /// Whether a query requests acks.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub ack: bool,
+    /// The nodes to which a query is restricted.
+    pub filter_nodes: Option<Nodes>,
+    /// The patterns that a node's tags must match for it to receive a query.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub filter_tags: BTreeMap<String, String>,
 }
 
 /// A node sends a user event.
@@ -86,7 +103,7 @@ impl Work {
     }
 
     /// Returns the name of every kind of work, and whether it is set.
-    fn kinds(&self) -> [(&'static str, bool); 6] {
+    fn kinds(&self) -> [(&'static str, bool); 8] {
         [
             ("event", self.event.is_some()),
             ("tags", self.tags.is_some()),
@@ -94,6 +111,8 @@ impl Work {
             ("join", self.join.is_some()),
             ("leave", self.leave.is_some()),
             ("churn", self.churn.is_some()),
+            ("state", self.state.is_some()),
+            ("message", self.message.is_some()),
         ]
     }
 
@@ -112,7 +131,7 @@ impl Work {
         churn.or(turns.then_some(end))
     }
 
-    /// Returns its node selections.
+    /// Returns the selection of the nodes that perform it.
     pub(super) fn nodes_mut(&mut self) -> impl Iterator<Item = &mut Nodes> {
         let events = self.event.iter_mut().map(|it| &mut it.nodes);
         let tags = self.tags.iter_mut().map(|it| &mut it.nodes);
@@ -122,10 +141,13 @@ impl Work {
             .chain(self.query.iter_mut().map(|it| &mut it.nodes))
             .chain(turns.map(|it| &mut it.nodes))
             .chain(self.churn.iter_mut().map(|it| &mut it.nodes))
+            .chain(self.state.iter_mut().map(|writes| &mut writes.nodes))
+            .chain(self.message.iter_mut().map(|message| &mut message.nodes))
     }
 
-    pub(super) fn validate(&self, key: &str, count: usize) -> Result<(), Invalid> {
+    pub(super) fn validate(&self, key: &str, count: usize, params: &Params) -> Result<(), Invalid> {
         let kind = only_one(key, &self.kinds())?;
+        self.validate_options(key, count, params)?;
         if self.every.0 < Duration::from_millis(1) {
             let key = format!("{key}.every");
             return Err(Invalid::new(&key, self.every, "1ms or more"));
@@ -138,18 +160,15 @@ impl Work {
 
     /// Schedules the work, relative to the world's current time.
     pub(super) fn plan(&self, world: &mut World, lasts: Duration, rng: &mut ChaCha8Rng) {
-        for (nth, (at, node)) in self.turns(world.len(), lasts, rng).into_iter().enumerate() {
-            self.plan_one(world, at, node, nth);
+        let turns = self.turns(world.len(), lasts, rng).into_iter();
+        let operations = turns.flat_map(|turn| std::iter::repeat_n(turn, self.burst.unwrap_or(1)));
+        for (nth, (at, node)) in operations.enumerate() {
+            self.plan_one(world, at, node, nth, rng);
         }
     }
 
     /// Returns the time of each operation, and which of `count` nodes performs it.
-    pub(super) fn turns(
-        &self,
-        count: usize,
-        lasts: Duration,
-        rng: &mut ChaCha8Rng,
-    ) -> Vec<(Duration, usize)> {
+    fn turns(&self, count: usize, lasts: Duration, rng: &mut ChaCha8Rng) -> Vec<(Duration, usize)> {
         let mut turns = Vec::new();
         let nodes = self
             .clone()
@@ -177,7 +196,14 @@ impl Work {
         turns
     }
 
-    pub(super) fn plan_one(&self, world: &mut World, at: Duration, node: usize, nth: usize) {
+    fn plan_one(
+        &self,
+        world: &mut World,
+        at: Duration,
+        node: usize,
+        nth: usize,
+        rng: &mut ChaCha8Rng,
+    ) {
         if let Some(event) = &self.event {
             let op = Op::UserEvent {
                 node,
@@ -192,7 +218,14 @@ impl Work {
             world.schedule(at, Op::SetTags { node, tags });
         }
         if let Some(query) = &self.query {
-            query.ask(world, at, node, format!("query-{nth}"));
+            let params = self.query_params(world, rng);
+            world.schedule(at, query.op(node, format!("query-{nth}"), params));
+        }
+        if let Some(writes) = &self.state {
+            world.schedule(at, writes.draw(node, nth, rng));
+        }
+        if let Some(message) = &self.message {
+            world.schedule(at, message.draw(node, nth, world.len(), rng));
         }
         if self.join.is_some() {
             start_and_join(world, at, node, None, false);

@@ -1,82 +1,50 @@
-//! `[[work]]` entries with keys that [`Work`] has no field for: bursts, writes and query options.
-
-use std::collections::BTreeMap;
-use std::time::Duration;
+//! The key-value writes, direct messages and query options of `[[work]]`.
 
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use serf_core::{Params, QueryParams, StateScope, StateWrites};
 
+use super::model::Work;
 use super::work::{all, is_all};
-use super::{Affected, Invalid, Nodes, Share, Span, Work, is_default};
+use super::{Invalid, Nodes, Share, Span, is_default};
 use crate::rng::below;
 use crate::{Op, World};
 
 /// The upper limit of `burst` and `state.keys`.
 const MAX_COUNT: usize = 100_000;
 
-/// A `[[work]]` entry that uses `burst`, `state`, `message`, `ack`, `filter_nodes` or `filter_tags`.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[non_exhaustive]
-pub struct Workload {
-    /// The schedule and, except for key-value writes, the kind of work.
-    #[serde(flatten)]
-    pub work: Work,
-    #[serde(flatten)]
-    pub(super) options: Options,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Options {
-    /// Operations that the chosen node performs at once.
-    pub(super) burst: Option<usize>,
-    pub(super) state: Option<Writes>,
-    pub(super) message: Option<Message>,
-    #[serde(skip_serializing_if = "is_default")]
-    pub(super) ack: bool,
-    pub(super) filter_nodes: Option<Nodes>,
-    #[serde(skip_serializing_if = "is_default")]
-    pub(super) filter_tags: BTreeMap<String, String>,
-}
-
-impl Options {
-    pub(super) const KEYS: &[&str] = &[
-        "burst",
-        "state",
-        "message",
-        "ack",
-        "filter_nodes",
-        "filter_tags",
-    ];
-}
-
 /// A node sends a direct message to a random node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Message {
+pub struct Message {
+    /// The possible senders.
     #[serde(default = "all", skip_serializing_if = "is_all")]
-    pub(super) nodes: Nodes,
+    pub nodes: Nodes,
     /// Bytes to which each payload, a serial number, is padded.
     #[serde(default)]
-    pub(super) payload: u16,
+    pub payload: u16,
 }
 
 /// A node sets or deletes random keys: its own, or the cluster's.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Writes {
+pub struct Writes {
+    /// The possible writers.
     #[serde(skip_serializing_if = "is_all")]
-    pub(super) nodes: Nodes,
-    pub(super) keys: usize,
+    pub nodes: Nodes,
+    /// The number of distinct keys.
+    pub keys: usize,
     /// Bytes to which each value, a serial number, is padded.
-    pub(super) size: usize,
-    pub(super) delete: Share,
-    pub(super) ttl: Option<Span>,
+    pub size: usize,
+    /// The share of writes that delete their key.
+    pub delete: Share,
+    /// The time after which a value expires.
+    pub ttl: Option<Span>,
     /// Keys drawn for each write.
-    pub(super) batch: Option<usize>,
+    pub batch: Option<usize>,
+    /// Whether the keys are the cluster's instead of the node's own.
     #[serde(skip_serializing_if = "is_default")]
-    pub(super) cluster: bool,
+    pub cluster: bool,
 }
 
 impl Default for Writes {
@@ -93,40 +61,22 @@ impl Default for Writes {
     }
 }
 
-impl Workload {
-    /// Returns the kind of work, as a scenario file names it.
-    #[must_use]
-    pub fn kind(&self) -> &'static str {
-        if self.options.state.is_some() {
-            "state"
-        } else if self.options.message.is_some() {
-            "message"
-        } else {
-            self.work.kind()
-        }
-    }
-
-    /// Returns plain work with the same schedule and nodes. Tag changes stand in for writes.
-    pub(super) fn plain(&self) -> Work {
-        let mut work = self.work.clone();
-        let writers = self.options.state.as_ref().map(|it| &it.nodes);
-        let senders = self.options.message.as_ref().map(|it| &it.nodes);
-        if let Some(nodes) = writers.or(senders).cloned() {
-            work.tags = Some(Affected { nodes });
-        }
-        work
-    }
-
-    /// Validates the options; the rest is validated as [`plain`](Self::plain) work.
-    pub(super) fn validate(&self, key: &str, nodes: usize, params: &Params) -> Result<(), Invalid> {
-        let Options {
+impl Work {
+    /// Validates bursts, writes and the options of queries.
+    pub(super) fn validate_options(
+        &self,
+        key: &str,
+        nodes: usize,
+        params: &Params,
+    ) -> Result<(), Invalid> {
+        let Self {
             burst,
             state,
-            message,
             ack,
             filter_nodes,
             filter_tags,
-        } = &self.options;
+            ..
+        } = self;
         let refuse = |problem: &str| Err(Invalid(format!("{key}: {problem}")));
         for (field, count) in [
             ("burst", *burst),
@@ -144,27 +94,16 @@ impl Workload {
         if burst.is_some() && matches!(self.kind(), "join" | "leave" | "churn") {
             return refuse("`burst` requires `event`, `query`, `tags`, `state` or `message`");
         }
-        if self.work.query.is_none() && (*ack || filter_nodes.is_some() || !filter_tags.is_empty())
-        {
+        if self.query.is_none() && (*ack || filter_nodes.is_some() || !filter_tags.is_empty()) {
             return refuse("`ack`, `filter_nodes` and `filter_tags` require `query`");
         }
         if let Some(filter) = filter_nodes {
             filter.validate(&format!("{key}.filter_nodes"), nodes)?;
         }
-        if let Some(message) = message {
-            if !self.work.kind().is_empty() || state.is_some() {
-                return refuse("`message` needs a [[work]] entry of its own");
-            }
-            message.nodes.validate(&format!("{key}.message"), nodes)?;
-        }
         if let Some(writes) = state {
             if writes.cluster && writes.ttl.is_some() {
                 return refuse("cluster keys cannot have a `ttl`");
             }
-            if !self.work.kind().is_empty() {
-                return refuse("`state` needs a [[work]] entry of its own");
-            }
-            writes.nodes.validate(&format!("{key}.state"), nodes)?;
             // Allow for the key and the per-entry overhead.
             let needed = writes.size.saturating_add(48).saturating_mul(writes.keys);
             if needed > params.state_size_limit {
@@ -184,12 +123,8 @@ impl Workload {
         nodes: usize,
         params: &Params,
     ) -> Result<(), Invalid> {
-        let Some(query) = self
-            .work
-            .query
-            .as_ref()
-            .filter(|_| !is_default(&self.options))
-        else {
+        let has_filters = self.filter_nodes.is_some() || !self.filter_tags.is_empty();
+        let Some(query) = self.query.as_ref().filter(|_| has_filters) else {
             return Ok(());
         };
         let mut world = World::builder(0).params(params.clone()).nodes(1).build();
@@ -202,43 +137,30 @@ impl Workload {
             .map_err(|error| Invalid(format!("{key}.query: {error}")))
     }
 
-    fn query_params(&self, world: &World, rng: &mut ChaCha8Rng) -> QueryParams {
+    pub(super) fn query_params(&self, world: &World, rng: &mut ChaCha8Rng) -> QueryParams {
         let targets = self
-            .options
             .filter_nodes
             .iter()
             .flat_map(|it| it.pick(world.len(), rng));
         QueryParams {
             filter_nodes: targets.map(|node| world.name(node).clone()).collect(),
-            filter_tags: self.options.filter_tags.clone(),
-            request_ack: self.options.ack,
+            filter_tags: self.filter_tags.clone(),
+            request_ack: self.ack,
             ..QueryParams::default()
-        }
-    }
-
-    pub(super) fn plan(&self, world: &mut World, lasts: Duration, rng: &mut ChaCha8Rng) {
-        let turns = self.plain().turns(world.len(), lasts, rng).into_iter();
-        let turns =
-            turns.flat_map(|turn| std::iter::repeat_n(turn, self.options.burst.unwrap_or(1)));
-        for (nth, (at, node)) in turns.enumerate() {
-            if let Some(writes) = &self.options.state {
-                world.schedule(at, writes.draw(node, nth, rng));
-            } else if let Some(message) = &self.options.message {
-                let to = below(rng, world.len() as u64) as usize;
-                let payload = padded(nth, message.payload.into()).into_bytes();
-                world.schedule(at, Op::Send { node, to, payload });
-            } else if let Some(query) = &self.work.query {
-                let params = self.query_params(world, rng);
-                world.schedule(at, query.op(node, format!("query-{nth}"), params));
-            } else {
-                self.work.plan_one(world, at, node, nth);
-            }
         }
     }
 }
 
+impl Message {
+    pub(super) fn draw(&self, node: usize, nth: usize, count: usize, rng: &mut ChaCha8Rng) -> Op {
+        let to = below(rng, count as u64) as usize;
+        let payload = padded(nth, self.payload.into()).into_bytes();
+        Op::Send { node, to, payload }
+    }
+}
+
 impl Writes {
-    fn draw(&self, node: usize, nth: usize, rng: &mut ChaCha8Rng) -> Op {
+    pub(super) fn draw(&self, node: usize, nth: usize, rng: &mut ChaCha8Rng) -> Op {
         let mut batch = StateWrites::new().ttl(self.ttl.map(|ttl| ttl.0));
         for _ in 0..self.batch.unwrap_or(1) {
             let key = format!("key-{}", below(rng, self.keys as u64));

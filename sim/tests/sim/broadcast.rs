@@ -187,7 +187,10 @@ fn invalid_workloads_are_refused_by_key() {
         ("state.keys = 0", "work.0.state.keys"),
         ("state.size = 9999999999", "state_size_limit"),
         ("state.nodes = 5", "work.0.state"),
-        ("state = {}, event = {}", "of its own"),
+        (
+            "state = {}, event = {}",
+            "is event and state, expected one of",
+        ),
         ("event = {}, ack = true", "require `query`"),
         ("leave.nodes = 1, burst = 2", "`burst` requires"),
         ("query = {}, filter_tags.role = '('", "work.0.query"),

@@ -69,7 +69,7 @@ fn mistakes_are_named() {
         ),
         (
             "fault = [{ full_queue.nodes = 1, pause.nodes = 1 }]",
-            "of its own",
+            "expected one of crash",
         ),
         (
             "fault = [{ restart = { nodes = 1, down = '1s', leave = true, shutdown = true } }]",

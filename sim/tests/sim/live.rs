@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serf_sim::chronicle::UpdateKind;
-use serf_sim::scenario::{Frame, Live, Scenario};
+use serf_sim::scenario::{Frame, Live, Trial};
 
 const CALM: &str = "lasts = \"1m\"\ncluster = { nodes = 30, joined = true }";
 
@@ -16,7 +16,7 @@ fn run(live: &mut Live, milliseconds: u64) -> Vec<Frame> {
 
 #[test]
 fn the_scenario_and_its_settings_reproduce_a_session_exactly() {
-    let mut live = Live::start(&Scenario::parse(CALM).unwrap(), 5).unwrap();
+    let mut live = Live::start_trial(&Trial::parse(CALM).unwrap(), 5).unwrap();
     run(&mut live, 2_000);
     live.event(3);
     live.crash(&[4, 5]);
@@ -30,20 +30,20 @@ fn the_scenario_and_its_settings_reproduce_a_session_exactly() {
     run(&mut live, 15_000);
     let hash = live.world().trace_hash().to_string();
 
-    let again = live.scenario();
-    let parsed = Scenario::parse(&again.to_toml()).unwrap();
+    let again = live.trial();
+    let parsed = Trial::parse(&again.to_toml()).unwrap();
     assert_eq!(parsed.run(5).trace, hash);
     let added = live.additions(0, 0);
     let added: Vec<(&str, &str)> = added
         .iter()
         .map(|(key, value)| (&**key, &**value))
         .collect();
-    assert_eq!(Scenario::parse_with(CALM, &added).unwrap(), again);
+    assert_eq!(Trial::parse_with(CALM, &added).unwrap(), again);
 }
 
 #[test]
 fn an_event_and_a_death_are_seen_hop_by_hop() {
-    let mut live = Live::start(&Scenario::parse(CALM).unwrap(), 1).unwrap();
+    let mut live = Live::start_trial(&Trial::parse(CALM).unwrap(), 1).unwrap();
     live.event(3);
     let frames = run(&mut live, 3_000);
     let hops = frames.iter().flat_map(|frame| &frame.hops);

@@ -1,6 +1,7 @@
 //! Mistakes in scenario files are explained in the files' own terms, and shrinking keeps causes.
 
-use serf_sim::scenario::{Scenario, Trial, builtins, shrink};
+use serf_sim::scenario::model::Model;
+use serf_sim::scenario::{Builtin, Live, Scenario, Trial};
 
 const BASE: &str = "lasts = '2m'\ncluster.nodes = 8";
 
@@ -69,7 +70,11 @@ fn paths(value: &toml::Value, prefix: &str, paths_so_far: &mut Vec<String>) {
 fn no_value_at_any_key_is_answered_with_a_rust_type() {
     let drawn = (0..60).map(|seed| Trial::draw(seed, Some(8)).to_toml());
     let mut tried = std::collections::BTreeSet::new();
-    for text in builtins().iter().map(|it| it.toml.to_owned()).chain(drawn) {
+    for text in Builtin::all()
+        .iter()
+        .map(|it| it.toml.to_owned())
+        .chain(drawn)
+    {
         let mut keys = Vec::new();
         paths(&toml::Value::Table(text.parse().unwrap()), "", &mut keys);
         keys.retain(|key| tried.insert(key.replace(char::is_numeric, "")));
@@ -124,6 +129,7 @@ fn a_fault_that_outlasts_the_scenario_is_named() {
 }
 
 #[test]
+#[expect(deprecated, reason = "the released function must keep working")]
 fn shrinking_stops_before_a_smaller_cluster_fails_for_another_reason() {
     let text =
         "lasts = '1m'\ncluster.nodes = 40\nconfig = { gossip_nodes = 1, indirect_checks = 2 }
@@ -132,11 +138,71 @@ fn shrinking_stops_before_a_smaller_cluster_fails_for_another_reason() {
         let is_guilty = it.config.gossip_nodes == Some(1) && !it.faults.is_empty();
         is_guilty || it.cluster.nodes < 12
     };
-    let small = shrink(&Scenario::parse(text).unwrap(), 1_000, &mut fails).scenario;
+    let small =
+        serf_sim::scenario::shrink(&Scenario::parse(text).unwrap(), 1_000, &mut fails).scenario;
     assert_eq!((small.cluster.nodes, small.faults.len()), (12, 1));
     let config = small.config;
     assert_eq!(
         (config.gossip_nodes, config.indirect_checks),
         (Some(1), None)
     );
+}
+
+/// Has a key in each table that the public structs have no field for.
+const BEYOND_THE_STRUCTS: &str = "
+    lasts = '2m'
+    member = [{ name = 'web', count = 8 }]
+    cluster.region_tags = true
+    config.detection_time = '9s'
+    hosts.per_input = '1us'
+    deployment.seeds = 'web-1'
+    network.regions = { names = ['eu'], nodes = [8], distances = [['1ms']] }
+    fault = [
+        { pause.nodes = 1, recur = { every = '9s', lasts = '1s' } },
+        { at = '1s', crash.nodes = 2 },
+        { full_disk.nodes = 3 },
+    ]
+    work = [{ every = '1s', state = {} }, { every = '1s', event = {} }]
+    expect.taken_for_failed = 3";
+
+#[test]
+fn a_trial_keeps_every_key_and_their_order_when_its_fields_change() {
+    let mut trial = Trial::parse(BEYOND_THE_STRUCTS).unwrap();
+    trial.scenario.config.gossip_nodes = Some(5);
+    trial.scenario.network.loss.0 = 0.1;
+    trial.scenario.faults[0].at.0 *= 2;
+    trial.workloads[0].work.every.0 *= 3;
+    let changes = [
+        ("config.gossip_nodes", "5"),
+        ("network.loss", "0.1"),
+        ("fault.1.at", "2s"),
+        ("work.0.every", "3s"),
+    ];
+    assert_eq!(
+        Ok(trial.model()),
+        Model::parse_with(BEYOND_THE_STRUCTS, &changes)
+    );
+    assert_eq!(
+        Trial::parse(BEYOND_THE_STRUCTS).unwrap().with(&changes),
+        Ok(trial)
+    );
+}
+
+#[test]
+fn a_scenario_refuses_the_keys_that_it_cannot_hold() {
+    let message = Scenario::parse(BEYOND_THE_STRUCTS).unwrap_err().to_string();
+    let tables = "cluster, member, hosts, deployment, config, network, fault, work, expect";
+    assert!(message.contains(tables), "{message}");
+}
+
+#[test]
+fn shrinking_and_live_runs_see_the_whole_trial() {
+    let trial = Trial::parse(BEYOND_THE_STRUCTS).unwrap();
+    let recorded = Live::start_trial(&trial, 1).unwrap().trial();
+    assert_eq!(recorded.differences(&trial), ["lasts"]);
+
+    let small = trial.shrink(500, &mut |candidate| candidate.to_toml().contains("recur"));
+    let small = small.model();
+    assert_eq!((small.faults.len(), small.work.len()), (1, 0));
+    assert_eq!(small.config.detection_time, None);
 }

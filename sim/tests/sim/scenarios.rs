@@ -1,11 +1,11 @@
 //! The built-in scenarios and random ones pass.
 
-use serf_sim::scenario::{Scenario, Trial, builtins};
+use serf_sim::scenario::{Builtin, Scenario, Trial, builtins};
 
 #[test]
 fn built_in_scenarios_hold_and_their_faults_happen() {
-    for builtin in builtins() {
-        let trial = Trial::from(builtin.scenario());
+    for builtin in Builtin::all() {
+        let trial = builtin.trial();
         let (scenario, report) = (&trial.scenario, trial.run(trial.seed));
         assert!(report.held(), "{}: {report}", builtin.name);
         assert_eq!(

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use serf_sim::chronicle::{Hop, UpdateKind};
-use serf_sim::scenario::{Live, Trial, builtins};
+use serf_sim::scenario::{Builtin, Live, Trial};
 
 use self::action::Action;
 pub(crate) use self::link::Link;
@@ -279,7 +279,7 @@ impl Session {
             command += &format!(" --set '{key}={}'", value.replace('\'', r"'\''"));
         }
         command += &format!(" --seed {seed}");
-        let mut scenarios: Vec<_> = builtins().iter().map(|it| it.name.to_owned()).collect();
+        let mut scenarios: Vec<_> = Builtin::all().iter().map(|it| it.name.to_owned()).collect();
         if let Some(custom) = self
             .custom
             .as_ref()
@@ -315,7 +315,7 @@ fn load(link: &Link, custom: Option<&Custom>) -> Result<Trial, String> {
     if let Some(custom) = custom.filter(|it| it.name == *name) {
         return (custom.load)(&overrides);
     }
-    let Some(builtin) = builtins().iter().find(|it| it.name == name) else {
+    let Some(builtin) = Builtin::all().iter().find(|it| it.name == name) else {
         let name = link::quoted(name);
         return Err(format!(
             "the link names {name}, which is no built-in scenario"

@@ -4,7 +4,8 @@ use super::{Draw, add, fault_at};
 use crate::scenario::fault::{
     Affected, Back, Crash, Drift, Fault, ForceLeave, Narrow, Partition, Slow, Stutter, Traffic,
 };
-use crate::scenario::{Flap, Links, Node, Nodes, Poison, ReuseAddress, Scenario, Share, Slander};
+use crate::scenario::model::Model;
+use crate::scenario::{Flap, Links, Node, Nodes, Poison, ReuseAddress, Share, Slander};
 
 /// Kinds of faults that can be drawn.
 pub(super) const KINDS: u64 = 17;
@@ -89,7 +90,7 @@ impl Draw {
     }
 
     /// Sometimes puts nodes behind NATs for a while.
-    pub(super) fn translators(mut self, scenario: &mut Scenario) {
+    pub(super) fn translators(mut self, scenario: &mut Model) {
         self.nodes = scenario.cluster.nodes;
         if self.one_in(8) {
             let nodes = self.some();
@@ -99,7 +100,7 @@ impl Draw {
 
     /// Adds to some worlds a fault that makes nodes accuse healthy members: a firewall that rejects
     /// briefly, a long partition, loss of outgoing packets, or a flapping link.
-    pub(super) fn gray_failure(mut self, scenario: &mut Scenario) {
+    pub(super) fn gray_failure(mut self, scenario: &mut Model) {
         self.nodes = scenario.cluster.nodes;
         if !self.one_in(4) {
             return;

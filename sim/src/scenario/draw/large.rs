@@ -6,8 +6,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Draw, add, fault_at, faults, seconds};
 use crate::scenario::fault::{Affected, Back, Crash, Partition, Traffic};
+use crate::scenario::model::Model;
 use crate::scenario::variant::Variant;
-use crate::scenario::{Nodes, Profile, Scenario, Span, Trial};
+use crate::scenario::{Nodes, Profile, Span};
 
 /// Clusters with more nodes than this use batches.
 const SMALL_CLUSTER: usize = 32;
@@ -20,7 +21,7 @@ impl Draw {
     }
 
     /// Sometimes cuts off or crashes half of the nodes or more, or partitions the cluster for minutes.
-    pub(super) fn outage(&mut self, scenario: &mut Scenario) {
+    pub(super) fn outage(&mut self, scenario: &mut Model) {
         if self.nodes < 2 || !self.one_in(6) {
             return;
         }
@@ -51,7 +52,7 @@ impl Draw {
     }
 
     /// Sometimes aims a fault at the root and its successors, while the cluster has a failure to spread.
-    pub(super) fn root_fault(&mut self, scenario: &mut Scenario) {
+    pub(super) fn root_fault(&mut self, scenario: &mut Model) {
         if self.nodes <= SMALL_CLUSTER || !self.one_in(2) {
             return;
         }
@@ -77,18 +78,18 @@ impl Draw {
     }
 
     /// Sometimes fixes the detection time of all nodes.
-    pub(super) fn detection_time(&mut self, trial: &mut Trial) {
+    pub(super) fn detection_time(&mut self, scenario: &mut Model) {
         if !self.one_in(10) {
             return;
         }
         // The manual requires round trips of less than a quarter of the probe interval.
-        let is_near = trial.network.regions.is_none() && trial.config.profile != Profile::Wan;
+        let is_near = scenario.network.regions.is_none() && scenario.config.profile != Profile::Wan;
         let shortest = if is_near { 2 } else { 12 };
-        trial.settings.detection_time = Some(seconds(self.pick(&[shortest, 2 * shortest, 20])));
+        scenario.config.detection_time = Some(seconds(self.pick(&[shortest, 2 * shortest, 20])));
     }
 
     /// Sometimes gives the root, or a few other nodes, their own settings or an older version.
-    pub(super) fn variants(&mut self, trial: &mut Trial) {
+    pub(super) fn variants(&mut self, scenario: &mut Model) {
         if self.nodes < 2 || !self.one_in(5) {
             return;
         }
@@ -104,14 +105,14 @@ impl Draw {
             2 => variant.config.gossip_interval = Some(self.span(50, 2_000)),
             3 => variant.config.refusal_timeout = Some(Span::default()),
             // Gossip cannot carry large events.
-            4 if trial.config.user_event_size_limit.is_none() => {
+            4 if scenario.config.user_event_size_limit.is_none() => {
                 variant.config.gossip_burst = Some(0)
             }
             _ => {
                 variant.without_batches = true;
-                trial.scenario.cluster.joined = Some(false);
+                scenario.cluster.joined = Some(false);
             }
         }
-        trial.variants.push(variant);
+        scenario.variants.push(variant);
     }
 }

@@ -2,21 +2,16 @@
 
 use std::time::Duration;
 
-use super::{Draw, add, has_checksums, repeated, workload};
+use super::{Draw, add, has_checksums, repeated};
+use crate::scenario::model::{Model, Work};
 use crate::scenario::workload::{Message, Writes};
-use crate::scenario::{
-    Affected, Event, Nodes, Profile, Query, Scenario, Span, Trial, Work, Workload, effect,
-};
+use crate::scenario::{Affected, Event, Nodes, Profile, Query, Span, effect};
 
 /// Operations times nodes in one stream of work. This keeps large clusters quick to simulate.
 const DELIVERY_BUDGET: usize = 6_000;
 
-impl Trial {
+impl Model {
     /// Generates the random scenario that `serf-sim explore` runs for a seed.
-    ///
-    /// It extends [`Scenario::draw`] to every kind of fault and work, admission rules and the `wan`
-    /// profile, and ends with a heal step and fresh work. Unless `nodes` fixes the cluster size, a third of
-    /// the seeds have more than 32 nodes, and one in a hundred has 100 to 300.
     #[must_use]
     pub fn draw(seed: u64, nodes: Option<usize>) -> Self {
         let mut operations = Draw::apart(seed, 17);
@@ -46,25 +41,22 @@ impl Trial {
         let admission = nodes.is_none().then(|| operations.admission(&mut scenario));
         let host_faults = operations.host_faults(&workloads);
         workloads.extend(operations.overload(&mut scenario));
-        let mut trial = Self {
-            admission: admission.flatten(),
-            host_faults,
-            workloads,
-            region_tags: scenario.network.regions.is_some() && !draw.one_in(3),
-            audit: true,
-            recovers: true,
-            deployment: operations.deployment(),
-            ..scenario.into()
-        };
-        scale.detection_time(&mut trial);
-        scale.variants(&mut trial);
-        Draw::apart(seed, 18).reduce_redundancy(&mut trial);
-        trial
+        scenario.admission = admission.flatten();
+        scenario.faults.extend(host_faults);
+        scenario.work.extend(workloads);
+        scenario.cluster.region_tags = scenario.network.regions.is_some() && !draw.one_in(3);
+        scenario.expect.audit = true;
+        scenario.expect.recovers = true;
+        scenario.deployment = operations.deployment();
+        scale.detection_time(&mut scenario);
+        scale.variants(&mut scenario);
+        Draw::apart(seed, 18).reduce_redundancy(&mut scenario);
+        scenario
     }
 }
 
 impl Draw {
-    fn conditions(&mut self, scenario: &mut Scenario) {
+    fn conditions(&mut self, scenario: &mut Model) {
         if self.nodes > 1 && self.one_in(6) {
             let nodes = self.some();
             add(&mut scenario.faults, self.period()).power_off = Some(Affected { nodes });
@@ -79,7 +71,7 @@ impl Draw {
     }
 
     /// Returns a schedule of at most `count` turns that usually straddles the start of a fault.
-    fn schedule(&mut self, scenario: &Scenario, every: Span, count: usize) -> Work {
+    fn schedule(&mut self, scenario: &Model, every: Span, count: usize) -> Work {
         let mut anchors: Vec<Duration> = scenario.faults.iter().map(|fault| fault.at.0).collect();
         anchors.retain(|at| at.as_secs() < 90);
         anchors.push(self.span(0, 90_000).0);
@@ -98,7 +90,7 @@ impl Draw {
 
     fn event_work(
         &mut self,
-        scenario: &Scenario,
+        scenario: &Model,
         every: Span,
         count: usize,
         payloads: &[usize],
@@ -111,7 +103,7 @@ impl Draw {
         }
     }
 
-    fn events(&mut self, scenario: &mut Scenario) {
+    fn events(&mut self, scenario: &mut Model) {
         if self.one_in(4) {
             let every = self.span(1, 100);
             let work =
@@ -127,14 +119,14 @@ impl Draw {
         }
     }
 
-    fn workloads(&mut self, scenario: &Scenario) -> Vec<Workload> {
+    fn workloads(&mut self, scenario: &Model) -> Vec<Work> {
         let mut workloads = Vec::new();
         let operations = DELIVERY_BUDGET / self.nodes;
         if self.one_in(6) {
             let every = self.span(100, 20_000);
             let burst = Some(2 + self.below(operations as u64 / 2 + 1) as usize);
             let work = self.event_work(scenario, every, 2, &[2, 101]);
-            add(&mut workloads, workload(work)).options.burst = burst;
+            add(&mut workloads, work).burst = burst;
         }
         if self.one_in(3) {
             let every = self.span(10, 3_000);
@@ -149,9 +141,9 @@ impl Draw {
                 cluster: false,
             });
             let work = self.schedule(scenario, every, operations / 3 / burst);
-            let options = &mut add(&mut workloads, workload(work)).options;
-            options.state = state;
-            options.burst = Some(burst);
+            let load = add(&mut workloads, work);
+            load.state = state;
+            load.burst = Some(burst);
         }
         if self.one_in(4) {
             let every = self.span(100, 10_000);
@@ -163,13 +155,13 @@ impl Draw {
             });
             let target = self.below(self.nodes as u64) as usize;
             let odd_turns = self.one_in(4).then(|| ("turn".into(), "[13579]$".into()));
-            let load = add(&mut workloads, workload(self.schedule(scenario, every, 12)));
-            load.work.query = query;
-            load.options.burst = Some(self.pick(&[1, 3]));
-            load.options.ack = !self.one_in(3);
+            let load = add(&mut workloads, self.schedule(scenario, every, 12));
+            load.query = query;
+            load.burst = Some(self.pick(&[1, 3]));
+            load.ack = !self.one_in(3);
             let targets = Nodes::range(target.saturating_sub(3), target + 1);
-            load.options.filter_nodes = self.one_in(2).then_some(targets);
-            load.options.filter_tags.extend(odd_turns);
+            load.filter_nodes = self.one_in(2).then_some(targets);
+            load.filter_tags.extend(odd_turns);
         }
         if self.one_in(4) {
             let every = self.span(10, 3_000);
@@ -181,7 +173,7 @@ impl Draw {
                 ..Writes::default()
             });
             let work = self.schedule(scenario, every, operations / 6);
-            add(&mut workloads, workload(work)).options.state = state;
+            add(&mut workloads, work).state = state;
         }
         if self.one_in(4) {
             let every = self.span(10, 3_000);
@@ -190,9 +182,9 @@ impl Draw {
                 payload: self.pick(&[0, 1_000, 2_000]),
             });
             let work = self.schedule(scenario, every, 20);
-            let options = &mut add(&mut workloads, workload(work)).options;
-            options.message = message;
-            options.burst = Some(self.pick(&[1, 10]));
+            let load = add(&mut workloads, work);
+            load.message = message;
+            load.burst = Some(self.pick(&[1, 10]));
         }
         workloads
     }

@@ -1,18 +1,16 @@
-//! Adds to a random scenario what only a [`Trial`] draws: rolling restarts, slow links, admission
+//! Adds to a random scenario with a heal step: rolling restarts, slow links, admission
 //! rules, wrong wall clocks, full queues, overload and large clusters.
 
 use std::time::Duration;
 
-use super::{Draw, add, fault_at, repeated, seconds, workload};
+use super::{Draw, add, fault_at, repeated, seconds};
 use crate::check::settling_time;
 use crate::scenario::admission::Rule;
 use crate::scenario::deployment::Deployment;
-use crate::scenario::host_fault::{HostFault, HostFaultKind, WallClock};
+use crate::scenario::fault::{Fault, WallClock};
+use crate::scenario::model::{Model, Work};
 use crate::scenario::run::TAIL;
-use crate::scenario::{
-    Affected, Back, Crash, Event, Join, Links, Nodes, Part, Restart, Scenario, Span, Trial,
-    Workload,
-};
+use crate::scenario::{Affected, Back, Crash, Event, Join, Links, Nodes, Part, Restart, Span};
 
 /// The most faults in a large cluster, where each costs time quadratic in its size.
 const LARGE_CLUSTER_FAULTS: usize = 3;
@@ -31,7 +29,7 @@ impl Draw {
 
     /// Reduces the faults and work of a large cluster. Key changes and joins depend on each other,
     /// so they stay.
-    pub(super) fn thin_out(scenario: &mut Scenario) {
+    pub(super) fn thin_out(scenario: &mut Model) {
         let mut count = 0;
         scenario.faults.retain(|fault| {
             let is_kept = matches!(fault.kind(), "rotate" | "join");
@@ -43,7 +41,7 @@ impl Draw {
         }
     }
 
-    pub(super) fn rolling_restart(&mut self, scenario: &mut Scenario) {
+    pub(super) fn rolling_restart(&mut self, scenario: &mut Model) {
         if self.nodes < 2 || !self.one_in(8) {
             return;
         }
@@ -68,7 +66,7 @@ impl Draw {
         add(&mut scenario.faults, fault_at(self.span(0, 80_000))).restart = Some(restart);
     }
 
-    pub(super) fn slow_links(&mut self, scenario: &mut Scenario) {
+    pub(super) fn slow_links(&mut self, scenario: &mut Model) {
         if self.nodes < 2 || !self.one_in(8) {
             return;
         }
@@ -85,7 +83,7 @@ impl Draw {
 
     /// Gives some or all nodes an admission rule, and adds nodes that it refuses. Those try to join,
     /// and stop before the end, because the checks make no promises about them.
-    pub(super) fn admission(&mut self, scenario: &mut Scenario) -> Option<Rule> {
+    pub(super) fn admission(&mut self, scenario: &mut Model) -> Option<Rule> {
         if self.nodes < 2 || !self.one_in(8) {
             return None;
         }
@@ -126,18 +124,18 @@ impl Draw {
     }
 
     /// Draws faults that overlap with the work that they affect.
-    pub(super) fn host_faults(&mut self, workloads: &[Workload]) -> Vec<HostFault> {
+    pub(super) fn host_faults(&mut self, workloads: &[Work]) -> Vec<Fault> {
         let mut faults = Vec::new();
-        for Workload { work, options } in workloads {
-            let mut kind = HostFaultKind::default();
+        for work in workloads {
+            let mut fault = Fault::default();
             if self.nodes < 2 || !self.one_in(2) {
                 continue;
-            } else if options.message.is_some() {
-                kind.full_queue = Some(Affected { nodes: self.some() });
-            } else if options.state.is_some() {
+            } else if work.message.is_some() {
+                fault.full_queue = Some(Affected { nodes: self.some() });
+            } else if work.state.is_some() {
                 let offset = seconds(self.pick(&[5, 70, 3_600, 30 * 86_400]));
                 let ahead = !self.one_in(3);
-                kind.wall_clock = Some(WallClock {
+                fault.wall_clock = Some(WallClock {
                     nodes: self.some(),
                     ahead: ahead.then_some(offset),
                     behind: (!ahead).then_some(offset),
@@ -146,23 +144,18 @@ impl Draw {
                 continue;
             }
             let delay = self.span(0, 5_000);
-            let mut schedule = self.period();
-            schedule.at = Span(work.from.0 + delay.0);
-            faults.push(HostFault { schedule, kind });
+            fault.lasts = self.period().lasts;
+            fault.at = Span(work.from.0 + delay.0);
+            faults.push(fault);
         }
         if self.nodes > 1 && self.one_in(6) {
-            let schedule = self.period();
-            let kind = HostFaultKind {
-                full_disk: Some(Affected { nodes: Nodes::All }),
-                ..HostFaultKind::default()
-            };
-            faults.push(HostFault { schedule, kind });
+            add(&mut faults, self.period()).full_disk = Some(Affected { nodes: Nodes::All });
         }
         faults
     }
 
     /// Has one node of a small cluster send more at once than its broadcast queues accept.
-    pub(super) fn overload(&mut self, scenario: &mut Scenario) -> Option<Workload> {
+    pub(super) fn overload(&mut self, scenario: &mut Model) -> Option<Work> {
         // Nodes on the memberlist wire format cannot send events larger than a packet.
         if !(2..=8).contains(&self.nodes) || !scenario.groups.is_empty() || !self.one_in(8) {
             return None;
@@ -172,20 +165,20 @@ impl Draw {
         let every = seconds(1);
         let nodes = Nodes::All;
         let payload = 9_000;
-        let mut load = workload(repeated(every, from, Span(from.0 + every.0)));
-        load.work.event = Some(Event { nodes, payload });
-        load.options.burst = Some(150);
+        let mut load = repeated(every, from, Span(from.0 + every.0));
+        load.event = Some(Event { nodes, payload });
+        load.burst = Some(150);
         Some(load)
     }
 }
 
-impl Trial {
+impl Model {
     /// Ends the run soon after the settling time, which depends on the final size and settings.
     pub(super) fn fit_duration(&mut self) {
         let params = self.params().expect("drawn within bounds");
         let settling = settling_time(&params, self.cluster.nodes);
         let settling = settling.expect("drawn with both intervals");
-        self.scenario.lasts = Span(self.calm_from().max(self.busy_until()) + settling + TAIL);
-        self.scenario.expect.converged_within = Some(Span(settling));
+        self.lasts = Span(self.calm_from().max(self.busy_until()) + settling + TAIL);
+        self.expect.converged_within = Some(Span(settling));
     }
 }

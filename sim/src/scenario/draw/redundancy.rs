@@ -1,12 +1,13 @@
 //! Switches fallbacks off and shrinks limits, so that a broken path cannot hide behind another.
 
 use super::{Draw, add, repeated, seconds};
-use crate::scenario::{Event, Network, Nodes, Settings, Share, Span, Trial};
+use crate::scenario::model::{Model, Network, Settings};
+use crate::scenario::{Event, Nodes, Share, Span};
 
 impl Draw {
-    pub(super) fn reduce_redundancy(mut self, trial: &mut Trial) {
-        let nodes = trial.cluster.nodes;
-        let config = &mut trial.scenario.config;
+    pub(super) fn reduce_redundancy(mut self, scenario: &mut Model) {
+        let nodes = scenario.cluster.nodes;
+        let config = &mut scenario.config;
         config.reconnect_timeout = self.maybe(5, &[seconds(20), seconds(70)]);
         config.tombstone_timeout = self.maybe(5, &[seconds(20), seconds(70)]);
         config.reap_interval = self.maybe(4, &[seconds(1)]);
@@ -14,23 +15,22 @@ impl Draw {
         config.max_helper_probes = self.maybe(8, &[1]);
         config.max_coordinates = self.maybe(8, &[nodes as u32]);
         config.query_buffer = self.maybe(8, &[16]);
-        trial.fit_duration();
-        let config = &mut trial.scenario.config;
+        scenario.fit_duration();
+        let config = &mut scenario.config;
         match self.below(16) {
             // Gossip and repair, without the tree.
             0 if config.user_event_size_limit.is_none() => config.gossip_burst = Some(0),
             // The tree and repair, with as little gossip as possible.
             1 => (config.gossip_nodes, config.retransmit_mult) = (Some(1), Some(1)),
-            2 if trial.groups.is_empty() => self.tree_alone(trial),
+            2 if scenario.groups.is_empty() => self.tree_alone(scenario),
             _ => {}
         }
     }
 
     /// Leaves only the work, on lossy links and without checksums or push/pull. Nothing would repair
     /// a member list, so there are no faults.
-    fn tree_alone(&mut self, trial: &mut Trial) {
-        let old = trial.scenario.clone();
-        let scenario = &mut trial.scenario;
+    fn tree_alone(&mut self, scenario: &mut Model) {
+        let old = scenario.clone();
         scenario.config = Settings {
             push_pull_interval: Some(Span::default()),
             // Members are gossiped, and no repair makes up for a node that gossip misses by chance.
@@ -46,18 +46,16 @@ impl Draw {
         scenario.faults.clear();
         scenario
             .work
-            .retain(|it| matches!(it.kind(), "event" | "query" | "tags"));
+            .retain(|it| !matches!(it.kind(), "join" | "leave" | "churn"));
         let nodes = Nodes::All;
         let payload = 100;
         let work = repeated(seconds(2), Span::default(), seconds(40));
         add(&mut scenario.work, work).event = Some(Event { nodes, payload });
         scenario.expect.delivered_to_all_within = Some(seconds(20));
         scenario.expect.converged_within = Some(seconds(20));
-        trial.scenario.lasts = Span(trial.busy_until());
-        trial.host_faults.clear();
-        trial.variants.clear();
-        trial.settings.detection_time = None;
-        trial.admission = None;
-        trial.region_tags = false;
+        scenario.lasts = Span(scenario.busy_until());
+        scenario.variants.clear();
+        scenario.admission = None;
+        scenario.cluster.region_tags = false;
     }
 }

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::{Draw, add, fault_at, repeated, seconds};
 use crate::scenario::fault::{Affected, Fault, Join};
+use crate::scenario::model::Model;
 use crate::scenario::work::{Churn, Event, Work};
-use crate::scenario::{Namesake, Nodes, Query, RotateKey, Scenario, Share, Span};
+use crate::scenario::{Namesake, Nodes, Query, RotateKey, Share, Span};
 
 impl Draw {
     pub(super) fn work(&mut self) -> Vec<Work> {
@@ -88,7 +89,7 @@ impl Draw {
     }
 
     /// Sometimes has three nodes send a query that all must answer, once the views agree again.
-    pub(super) fn last_query(&mut self, scenario: &mut Scenario, settled: Duration) {
+    pub(super) fn last_query(&mut self, scenario: &mut Model, settled: Duration) {
         let network = &scenario.network;
         let lossless = [network.loss, network.flip, network.truncate] == [Share::default(); 3];
         let asked = scenario.work.iter().any(|work| work.query.is_some());

@@ -128,3 +128,31 @@ impl PerNode for Move {
         plan.replace(node, Op::Relocate(node));
     }
 }
+
+/// `full_queue`: the application stops taking direct messages.
+pub(super) enum FullQueue {}
+
+impl PerNode for FullQueue {
+    const COURSE: Course = Course::Lasting;
+    const COUNTED: &'static [&'static str] = &["full_queues"];
+    const NEEDS_PROCESS: bool = true;
+
+    fn plan(plan: &mut Plan<'_>, node: usize) {
+        let full = |full| Op::SetQueueFull { node, full };
+        plan.during(full(true), full(false));
+    }
+}
+
+/// `full_disk`: writes to the disk fail.
+pub(super) enum FullDisk {}
+
+impl PerNode for FullDisk {
+    const COURSE: Course = Course::Lasting;
+    const COUNTED: &'static [&'static str] = &["full_disks"];
+    const NEEDS_PROCESS: bool = true;
+
+    fn plan(plan: &mut Plan<'_>, node: usize) {
+        let full = |full| Op::SetDiskFull { node, full };
+        plan.during(full(true), full(false));
+    }
+}

@@ -6,8 +6,9 @@ use super::sides::Sides;
 use super::{Case, Course, Kind};
 use crate::Op;
 use crate::network::Route;
+use crate::scenario::model::Network;
 use crate::scenario::plan::Plan;
-use crate::scenario::{BurstLoss, Invalid, Network, Nodes, Share, Span, Times};
+use crate::scenario::{BurstLoss, Invalid, Nodes, Share, Span, Times};
 
 /// The maximum number of cycles of a flapping link, because all are scheduled in advance.
 const MAX_FLAPS: u32 = 10_000;

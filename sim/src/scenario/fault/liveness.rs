@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use super::{Course, Fault};
-use crate::scenario::{Invalid, Nodes, Scenario, Work};
+use crate::scenario::model::{Model, Work};
+use crate::scenario::{Invalid, Nodes};
 
 /// Predicts which nodes may be running or down at a given time.
 pub(in crate::scenario) struct Liveness<'a> {
-    pub(in crate::scenario) scenario: &'a Scenario,
+    pub(in crate::scenario) scenario: &'a Model,
 }
 
 impl Liveness<'_> {

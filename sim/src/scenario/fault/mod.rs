@@ -25,14 +25,17 @@ mod sides;
 mod slander;
 mod slow;
 mod stutter;
+mod wall_clock;
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::model::{Model, Network};
 use super::plan::Plan;
+use super::recurrence::Recurrence;
 use super::value::only_one;
-use super::{Invalid, Network, Node, Nodes, Query, Span};
+use super::{Invalid, Node, Nodes, Query, Span};
 
 pub use crash::{Back, Crash};
 pub use drift::Drift;
@@ -50,10 +53,14 @@ pub use rotate::RotateKey;
 pub use slander::Slander;
 pub use slow::Slow;
 pub use stutter::Stutter;
+pub use wall_clock::WallClock;
 
-use affected::{Block, Leave, Move, Pause, PowerOff, Rename, Translate};
+use affected::{Block, FullDisk, FullQueue, Leave, Move, Pause, PowerOff, Rename, Translate};
 pub(super) use kind::{About, Case, Course, Kind};
 pub(super) use liveness::Liveness;
+
+/// The time that a recurring fault without `for` leaves at the end of a run.
+const CALM_END: Duration = Duration::from_secs(30);
 
 /// The nodes that a fault affects.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -82,6 +89,8 @@ macro_rules! faults {
                 #[serde(rename = $name, skip_serializing_if = "Option::is_none")]
                 pub $field: Option<$keys>,
             )*
+            /// Makes it strike each of its nodes repeatedly, independently of the others.
+            pub recur: Option<Recurrence>,
         }
 
         impl Fault {
@@ -136,8 +145,8 @@ macro_rules! faults {
                 Ok(())
             }
 
-            /// Schedules the fault.
-            pub(super) fn plan(&self, plan: &mut Plan<'_>) {
+            /// Schedules one occurrence.
+            fn strike(&self, plan: &mut Plan<'_>) {
                 $(if let Some(it) = &self.$field {
                     <$keys as Kind<$kind>>::plan(it, plan);
                 })*
@@ -197,6 +206,12 @@ faults! {
     "restart" restart: Restart as Restart,
     /// Changes the links between two sets of nodes.
     "link" link: Links as Links,
+    /// Sets wall clocks forward or back.
+    "wall_clock" wall_clock: WallClock as WallClock,
+    /// Fills the queues of direct messages.
+    "full_queue" full_queue: Affected as FullQueue,
+    /// Fills disks.
+    "full_disk" full_disk: Affected as FullDisk,
 }
 
 impl Fault {
@@ -211,6 +226,9 @@ impl Fault {
     #[must_use]
     pub fn label(&self) -> String {
         let kind = self.kind().replace('_', " ");
+        if let Some(recur) = &self.recur {
+            return format!("{kind}, at each node about every {}", recur.every);
+        }
         match self.details() {
             Some(more) => format!("{kind}: {more}"),
             None => kind,
@@ -253,6 +271,44 @@ impl Fault {
         }
     }
 
+    /// Returns `true` if views need not converge until it has ended.
+    pub(super) fn delays_convergence(&self) -> bool {
+        let spares_views = matches!(
+            self.kind(),
+            "query" | "wall_clock" | "full_queue" | "full_disk"
+        );
+        !spares_views || self.recur.is_some()
+    }
+
+    /// Gives a recurring fault without `for` an end, so that the cluster can settle within `lasts`.
+    pub(super) fn end_within(&mut self, lasts: Duration) {
+        let left = lasts.saturating_sub(self.at.0);
+        if self.recur.is_some() && self.lasts.is_none() && !left.is_zero() {
+            self.lasts = Some(Span(left - CALM_END.min(left / 2)));
+        }
+    }
+
+    /// Returns the nodes that it strikes. Those of a partition are its `side`.
+    #[must_use]
+    pub fn targets(&self) -> Nodes {
+        let first = self.clone().nodes_mut().into_iter().next().cloned();
+        first.unwrap_or(Nodes::All)
+    }
+
+    /// Schedules the fault.
+    pub(super) fn plan(&self, plan: &mut Plan<'_>) {
+        let Some(recur) = &self.recur else {
+            return self.strike(plan);
+        };
+        for node in plan.pick(&self.targets()) {
+            let mut own = self.clone();
+            if let Some(nodes) = own.nodes_mut().into_iter().next() {
+                *nodes = Nodes::these(&[node]);
+            }
+            recur.repeat(plan, |plan| own.strike(plan));
+        }
+    }
+
     /// Returns `true` if it may affect `node` in a cluster of `count` nodes.
     pub(super) fn may_affect(&self, node: usize, count: usize) -> bool {
         let mut it = self.clone();
@@ -269,6 +325,9 @@ impl Fault {
         let kinds = self.kinds().into_iter();
         let kinds: Vec<_> = kinds.map(|(name, it)| (name, it.is_some())).collect();
         let kind = only_one(key, &kinds)?;
+        if let Some(recur) = &self.recur {
+            recur.validate(&format!("{key}.recur"), kind)?;
+        }
         let whole = key;
         let key = format!("{key}.{kind}");
         for (field, node) in self.clone().singles_mut() {
@@ -292,12 +351,7 @@ impl Fault {
     }
 
     /// Rejects a start after the end of the run, and a duration that could have no effect.
-    fn validate_time(
-        &self,
-        key: &str,
-        scenario: &super::Scenario,
-        end: Duration,
-    ) -> Result<(), Invalid> {
+    fn validate_time(&self, key: &str, scenario: &Model, end: Duration) -> Result<(), Invalid> {
         let goes_on = scenario.expect.converged_within.is_some() && self.query.is_none();
         if self.at.0 >= end && !goes_on {
             let accepted = format!("less than {}, when the run ends", scenario.lasts);

@@ -2,8 +2,9 @@
 
 use super::{Case, Course, Kind};
 use crate::Op;
+use crate::scenario::model::Network;
 use crate::scenario::plan::Plan;
-use crate::scenario::{Invalid, Network, Nodes};
+use crate::scenario::{Invalid, Nodes};
 
 impl Kind for Network {
     const COURSE: Course = Course::Lasting;
@@ -16,6 +17,12 @@ impl Kind for Network {
 
     fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
         self.validate(&case.key)?;
+        if let Some(regions) = &self.regions
+            && !regions.names.is_empty()
+        {
+            let accepted = "none in a fault: `network.regions` names the regions";
+            return case.refuse(".regions.names", "set", accepted);
+        }
         match *self == case.liveness.scenario.network {
             true => case.refuse(
                 "",

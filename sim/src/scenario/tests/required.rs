@@ -63,13 +63,13 @@ fn the_taken_for_failed_bound_round_trips_and_is_never_dropped() {
         let plain = Scenario::parse(&trial.to_toml()).expect_err("it has no place there");
         assert_eq!(
             plain.to_string(),
-            "expect.taken_for_failed is 3, expected none in a `Scenario`: `Trial::parse` reads it"
+            "some keys of this file (expect) do not fit in a `Scenario`: use `Trial::parse`"
         );
     }
     let wrong = Trial::parse_with(LOSSY, &[("expect.taken_for_failed", "-1")]);
     let wrong = wrong.expect_err("it is negative").to_string();
     assert!(
-        wrong.contains("expect.taken_for_failed: expected a whole number"),
+        wrong.contains("expect.taken_for_failed") && wrong.contains("expected a whole number"),
         "{wrong}"
     );
 }

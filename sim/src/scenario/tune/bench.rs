@@ -9,7 +9,8 @@ use serf_core::{Instant, Status};
 use super::estimate::{Outcome, Sample};
 use super::watch::{Suspicion, Watch};
 use crate::rng::{Domain, below, generator, unit};
-use crate::scenario::{Expect, Nodes, Recorder, Standard, Trial};
+use crate::scenario::model::{Expect, Model};
+use crate::scenario::{Nodes, Recorder, Standard};
 use crate::{Failure, Op, World};
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);
@@ -60,7 +61,7 @@ impl Silence {
 /// A cluster to experiment on. Once it is stopped, no more time passes and its results mean nothing.
 pub(super) struct Bench<'a> {
     /// The scenario without checks, and with only the recurring faults that are not pauses.
-    pub(super) trial: Trial,
+    pub(super) trial: Model,
     pub(super) rng: ChaCha8Rng,
     /// The work of the rounds that have ended.
     pub(super) work: u64,
@@ -69,21 +70,16 @@ pub(super) struct Bench<'a> {
 }
 
 impl<'a> Bench<'a> {
-    pub(super) fn new(trial: &Trial, seed: u64, goes_on: &'a mut dyn FnMut() -> bool) -> Self {
+    pub(super) fn new(trial: &Model, seed: u64, goes_on: &'a mut dyn FnMut() -> bool) -> Self {
         let mut trial = trial.clone();
-        let scenario = &mut trial.scenario;
-        scenario.cluster.joined = Some(true);
-        scenario.cluster.late = 0;
-        scenario.faults.clear();
-        scenario.expect = Expect {
+        trial.cluster.joined = Some(true);
+        trial.cluster.late = 0;
+        trial.expect = Expect {
             unchecked: Standard::ALL.to_vec(),
             ..Expect::default()
         };
-        trial.taken_for_failed = None;
-        trial.state_visible_within = None;
-        trial.audit = false;
-        let faults = &mut trial.host_faults;
-        faults.retain(|it| it.kind.recur.is_some() && it.schedule.pause.is_none());
+        let faults = &mut trial.faults;
+        faults.retain(|it| it.recur.is_some() && it.pause.is_none());
         Self {
             trial,
             rng: generator(seed, Domain::Scenario, 0),
@@ -102,7 +98,7 @@ impl<'a> Bench<'a> {
     }
 
     pub(super) fn has_other_faults(&self) -> bool {
-        !self.trial.host_faults.is_empty()
+        !self.trial.faults.is_empty()
     }
 
     pub(super) fn world(&mut self) -> Result<World, Failure> {

@@ -76,18 +76,19 @@ pub struct Assessment {
 /// Returns the faults of a scenario that have no weekly rate, which an assessment leaves out.
 #[must_use]
 pub fn left_out(trial: &Trial) -> Vec<String> {
-    let once = trial
-        .host_faults
-        .iter()
-        .filter(|it| it.kind.recur.is_none());
-    let faults = trial.faults.iter().map(super::Fault::label);
-    faults.chain(once.map(super::HostFault::label)).collect()
+    let faults = trial.model().faults.into_iter();
+    let once = faults.filter(|fault| fault.recur.is_none());
+    once.map(|fault| fault.label()).collect()
 }
 
 /// Returns `true` if any fault of a scenario recurs.
 #[must_use]
 pub fn has_recurring_faults(trial: &Trial) -> bool {
-    trial.recurring().next().is_some()
+    trial
+        .model()
+        .faults
+        .iter()
+        .any(|fault| fault.recur.is_some())
 }
 
 /// Assesses the settings of a scenario with at least two nodes. It stops, and returns `None`, once
@@ -101,6 +102,7 @@ pub fn assess(
     seed: u64,
     goes_on: &mut dyn FnMut() -> bool,
 ) -> Result<Option<Assessment>, Failure> {
+    let trial = &trial.model();
     let mut bench = Bench::new(trial, seed, goes_on);
     let silence = bench.silence_hosts()?;
     let mut strata = Stratum::all(trial, seed, silence.surely_fatal());

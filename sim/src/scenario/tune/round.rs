@@ -89,13 +89,12 @@ impl Bench<'_> {
     /// Schedules the work and the recurring faults other than pauses, for the whole round.
     fn plan_the_rest(&mut self, world: &mut World, length: Duration) {
         let trial = &mut self.trial;
-        trial.scenario.lasts = Span(length);
-        for fault in &mut trial.host_faults {
-            fault.schedule.at = Span::default();
-            fault.schedule.lasts = Some(Span(length));
+        trial.lasts = Span(length);
+        for fault in &mut trial.faults {
+            fault.at = Span::default();
+            fault.lasts = Some(Span(length));
         }
-        let workloads = trial.workloads.iter_mut().map(|it| &mut it.work);
-        for work in trial.scenario.work.iter_mut().chain(workloads) {
+        for work in &mut trial.work {
             work.from = Span::default();
             work.until = Some(Span(length));
         }

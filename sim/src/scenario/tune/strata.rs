@@ -8,8 +8,9 @@ use rand_chacha::ChaCha8Rng;
 use super::Cause;
 use super::estimate::{Basis, Bounds, Sample, WEEK};
 use crate::rng::unit;
+use crate::scenario::Times;
+use crate::scenario::model::Model;
 use crate::scenario::plan::draws;
-use crate::scenario::{Times, Trial};
 
 /// Durations that differ by less than this factor stay in one stratum.
 const ALIKE: f64 = 1.02;
@@ -45,10 +46,10 @@ pub(super) struct Stratum {
 
 impl Stratum {
     /// Returns the strata of all recurring pauses. Each has a tenth of the pauses of the one before.
-    pub(super) fn all(trial: &Trial, seed: u64, limit: Duration) -> Vec<Self> {
+    pub(super) fn all(trial: &Model, seed: u64, limit: Duration) -> Vec<Self> {
         let mut all = Vec::new();
-        for fault in &trial.host_faults {
-            let (Some(recur), Some(pause)) = (&fault.kind.recur, &fault.schedule.pause) else {
+        for fault in &trial.faults {
+            let (Some(recur), Some(pause)) = (&fault.recur, &fault.pause) else {
                 continue;
             };
             let count = trial.cluster.nodes;
