@@ -7,7 +7,7 @@ use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue, Error, ValueDeserializer};
 
 use super::mistakes::{check_forms, in_words};
-use super::model::Model;
+use super::model::{Model, Roster};
 use super::{Invalid, selector};
 
 /// Parses a scenario without validating it. Integers stay text until they are deserialised, so that any
@@ -46,6 +46,10 @@ pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Model, Inv
 }
 
 fn read(root: Spanned<DeValue<'_>>) -> Result<Model, Error> {
+    // The cluster's size and selections derive from the members, so a mistake in those comes first.
+    if let Some(members) = root.get_ref().get("member") {
+        Roster::deserialize(ValueDeserializer::from(members.clone()))?;
+    }
     Model::deserialize(ValueDeserializer::from(root))
 }
 
