@@ -21,7 +21,6 @@ pub(crate) fn resident_bytes() -> u64 {
 }
 
 /// Returns the peak resident memory, or zero if unavailable.
-#[allow(dead_code, reason = "not every example reports it")]
 pub(crate) fn peak_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
