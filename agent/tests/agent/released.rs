@@ -71,15 +71,16 @@ fn state_and_drained_services_of_0_1_1_are_restored() {
     }
 }
 
-/// Starts `n1` in a copy of the files that version 0.1.3 had written when it was killed.
-fn start_from_the_files_of_0_1_3(scratch: &Scratch) -> Agent {
-    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/f966fa3");
+/// Starts `n1` in a copy of the files that a release had written when it was killed.
+fn start_from_the_files_of(commit: &str, scratch: &Scratch) -> Agent {
+    let released = format!("{}/tests/released/{commit}", env!("CARGO_MANIFEST_DIR"));
     for file in ["agent.json", "services.json", "snapshot.store"] {
         fs::copy(format!("{released}/{file}"), scratch.path(file)).unwrap();
     }
     // Keep the restored members away from any agent on this machine.
     let ip = fresh_ip();
-    let snapshot = include_str!("../released/f966fa3/snapshot")
+    let snapshot = fs::read_to_string(format!("{released}/snapshot"))
+        .unwrap()
         .replace("127.0.0.1:", &format!("{ip}:"))
         .replace("127.0.0.2:", &format!("{}:", fresh_ip()));
     scratch.write("snapshot", &snapshot);
@@ -102,8 +103,18 @@ fn start_from_the_files_of_0_1_3(scratch: &Scratch) -> Agent {
 
 #[test]
 fn keys_bans_services_and_waiting_events_of_0_1_3_are_restored() {
-    let scratch = Scratch::new("f966fa3");
-    let agent = start_from_the_files_of_0_1_3(&scratch);
+    assert_the_store_is_restored("f966fa3", &["web", "out", "upgrade"]);
+}
+
+#[test]
+fn keys_bans_services_and_waiting_events_of_0_1_4_are_restored() {
+    assert_the_store_is_restored("3cefc55", &["web", "out"]);
+}
+
+/// `drained` has words from the listing of the drained service.
+fn assert_the_store_is_restored(commit: &str, drained: &[&str]) {
+    let scratch = Scratch::new(commit);
+    let agent = start_from_the_files_of(commit, &scratch);
     let ask = |command, args: &[&str]| stdout(&agent.run(Which::Ours, command, args));
 
     agent.wait_for_members(&[("n1", "alive"), ("n2", "failed")]);
@@ -118,7 +129,7 @@ fn keys_bans_services_and_waiting_events_of_0_1_3_are_restored() {
     }
     assert!(ask("ban", &["-list"]).contains("stray"));
     // Whether `blue` is up depends on today's date, because its heartbeat expires.
-    for words in [["web", "out", "upgrade"], ["api", ":9000", "blue"]] {
+    for words in [drained, &["api", ":9000", "blue"]] {
         eventually(words[0], || {
             let listed = ask("service", &["-detailed"]);
             let has_all = |line: &str| words.iter().all(|word| line.contains(word));

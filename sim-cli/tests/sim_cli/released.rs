@@ -1,46 +1,65 @@
-//! The version number, and the files of version 0.1.3.
+//! The version number, and the files of released versions.
 
 use std::path::Path;
 use std::process::Output;
 
 use crate::support::{serf_sim, text};
 
-/// Runs a command in the directory of the files that version 0.1.3 wrote.
-fn beside_the_files(command: &str) -> Output {
-    let files = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/f966fa3");
-    serf_sim(Path::new(files), &command.split(' ').collect::<Vec<_>>())
+const VERSION_0_1_3: &str = "f966fa3";
+const VERSION_0_1_4: &str = "3cefc55";
+
+/// Runs a command in the directory of the files that a release wrote.
+fn beside_the_files(release: &str, command: &str) -> Output {
+    let files = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
+    serf_sim(
+        &Path::new(files).join(release),
+        &command.split(' ').collect::<Vec<_>>(),
+    )
 }
 
 #[test]
 fn the_version_begins_with_the_release_number() {
-    let version = text(&beside_the_files("--version").stdout);
+    let version = text(&beside_the_files(VERSION_0_1_4, "--version").stdout);
     let expected = concat!("serf-sim ", env!("CARGO_PKG_VERSION"));
     assert!(version.starts_with(expected), "{version}");
 }
 
 #[test]
-fn a_result_of_0_1_3_keeps_its_values() {
-    let output = beside_the_files("compare run.json run.json");
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-    let table = text(&output.stdout);
-    for (statistic, value) in [
-        ("bytes per node and second", "139.8"),
-        ("converged after", "8.060"),
-        ("crash noticed first after", "8.056"),
-        ("typical detection time", "8.059"),
-        ("stalled_segments", "193"),
-    ] {
-        let is_its_row = |row: &str| row.starts_with(statistic) && row.contains(value);
-        assert!(table.lines().any(is_its_row), "{statistic}: {table}");
+fn a_released_result_keeps_its_values() {
+    for release in [VERSION_0_1_3, VERSION_0_1_4] {
+        let output = beside_the_files(release, "compare run.json run.json");
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+        let table = text(&output.stdout);
+        for (statistic, value) in [
+            ("bytes per node and second", "139.8"),
+            ("converged after", "8.060"),
+            ("crash noticed first after", "8.056"),
+            ("typical detection time", "8.059"),
+            ("stalled_segments", "193"),
+        ] {
+            let is_its_row = |row: &str| row.starts_with(statistic) && row.contains(value);
+            assert!(table.lines().any(is_its_row), "{statistic}: {table}");
+        }
     }
 }
 
 #[test]
-fn a_baseline_of_0_1_3_catches_slower_detection() {
-    let output = beside_the_files(
-        "explore scenario.toml --seeds 0..20 --set config.suspicion_mult=10 --baseline baseline.json",
-    );
-    let errors = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{errors}");
-    assert!(errors.contains("typical detection time"), "{errors}");
+fn a_released_baseline_catches_slower_detection() {
+    for release in [VERSION_0_1_3, VERSION_0_1_4] {
+        let output = beside_the_files(
+            release,
+            "explore scenario.toml --seeds 0..20 --set config.suspicion_mult=10 --baseline baseline.json",
+        );
+        let errors = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{errors}");
+        assert!(errors.contains("typical detection time"), "{errors}");
+    }
+}
+
+#[test]
+fn a_cluster_that_0_1_4_exported_runs_with_its_tags() {
+    let output = beside_the_files(VERSION_0_1_4, "run exported.toml --fault lost-zone:zone=b");
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    let summary = text(&output.stdout);
+    assert!(summary.contains("2 nodes"), "{summary}");
 }
