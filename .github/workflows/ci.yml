@@ -35,6 +35,8 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       - run: .ci/run
+      - run: .ci/run features benches
+        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
 
   msrv:
     runs-on: ubuntu-latest
