@@ -41,7 +41,7 @@ faults! {
     uplink_overflows,
     /// Datagrams and segments that were queued in the sender's uplink.
     uplink_waits,
-    /// Datagrams dropped because the receiver's socket buffer was full.
+    /// Datagrams dropped because the sender's or the receiver's socket buffer was full.
     socket_overflows,
     /// Stream segments that were lost and retransmitted.
     retransmitted_segments,
@@ -101,4 +101,10 @@ faults! {
     full_queues,
     /// Times that a node's disk became full.
     full_disks,
+    /// Packets of streams that were sent over a link that differs from the default one.
+    link_fault_segments,
+    /// Packets that passed through a bottleneck.
+    bottleneck_packets,
+    /// Packets dropped because the queue of a bottleneck was full.
+    bottleneck_overflows,
 }

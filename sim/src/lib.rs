@@ -61,7 +61,7 @@
 //! | Module | Owns |
 //! |---|---|
 //! | `rng` | the random streams that derive from the seed |
-//! | `network` | links, partitions, regions and the packets in flight |
+//! | `network` | links, partitions, regions, queues and the model of TCP |
 //! | `engine` | virtual time, the event queue and the trace |
 //! | `hosts` | each node's process, clock, disk and sockets; addresses and names |
 //! | `world` | the public interface and the main loop, which connect those three |
@@ -97,7 +97,8 @@ pub use faults::FaultCounts;
 pub use faults::FaultCounts as Faults;
 pub use hosts::{State, Usage};
 pub use network::{
-    Burst, Cut, CutId, Forgery, Latency, Link, Ratio, Regions, Route, RouteId, Traffic, Uplink,
+    Bottleneck, BottleneckId, Burst, Cut, CutId, Forgery, Latency, Link, Ratio, Regions, Route,
+    RouteId, Traffic, Uplink,
 };
 pub use serf_core::keyring::{Key, Keyring};
 pub use serf_core::wire::label::Label;

@@ -8,6 +8,7 @@ use serf_core::{KeyOperation, QueryParams, StateScope, StateWrites, Tags};
 use crate::network::Forgery;
 use crate::network::Link;
 use crate::network::stream::{ConnectionId, Side};
+use crate::network::{Bottleneck, BottleneckId};
 use crate::network::{Cut, CutId};
 use crate::network::{Regions, Uplink};
 use crate::network::{Route, RouteId};
@@ -29,6 +30,8 @@ pub(crate) enum Occurrence {
     },
     /// The next segment of a stream arrives.
     Segment { connection: ConnectionId, to: Side },
+    /// The sender of a stream gets an acknowledgement, or stops waiting for one.
+    Transmit { connection: ConnectionId, to: Side },
     /// A slow processor finishes an input.
     Work { node: u32 },
     /// A scheduled command or fault.
@@ -264,6 +267,12 @@ pub enum Op {
         /// Whether the disk is full.
         full: bool,
     },
+    /// See [`World::add_bottleneck`](crate::World::add_bottleneck).
+    AddBottleneck(Bottleneck),
+    /// Adds a bottleneck and removes it after the given time.
+    BottleneckFor(Bottleneck, Duration),
+    /// See [`World::remove_bottleneck`](crate::World::remove_bottleneck).
+    RemoveBottleneck(BottleneckId),
 }
 
 impl Op {

@@ -17,6 +17,7 @@ use super::seeds::SeedList;
 use super::sockets::Held;
 use crate::engine::Engine;
 use crate::engine::event::Occurrence;
+use crate::network::packet::{DEFAULT_RECEIVE_BUFFER, buffer_size};
 use crate::network::stream::{ConnectionId, Segment, Side, Streams};
 
 /// The state of a node's process.
@@ -97,7 +98,10 @@ pub(crate) struct Host {
     pub(super) held: Vec<Held>,
     /// The inputs that arrived while the node could not read them.
     pub(crate) backlog: VecDeque<Occurrence>,
-    pub(super) backlog_datagrams: usize,
+    /// The bytes of the receive buffer that the datagrams among them take.
+    pub(super) buffered: usize,
+    /// The size of the receive buffer, in bytes.
+    pub(crate) receive_buffer: usize,
     /// The outcomes of commands, in the order of completion.
     pub(crate) outcomes: Vec<(CommandId, Outcome)>,
     pub(crate) answers: Vec<(QueryKey, Answer)>,
@@ -126,9 +130,6 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    /// The datagrams that a socket buffers: about as many small ones as fit into Linux's default
-    /// of 208 KiB.
-    pub(crate) const SOCKET_BUFFER: usize = 256;
     /// The largest clock drift of a healthy node, in parts per million.
     pub(crate) const TOLERATED_PPM: u32 = 10_000;
     /// The number of inputs that an adapter reads before it checks the clock again.
@@ -157,7 +158,8 @@ impl Host {
             blocked: false,
             held: Vec::new(),
             backlog: VecDeque::new(),
-            backlog_datagrams: 0,
+            buffered: 0,
+            receive_buffer: DEFAULT_RECEIVE_BUFFER,
             outcomes: Vec::new(),
             answers: Vec::new(),
             ended_queries: Vec::new(),
@@ -296,7 +298,7 @@ impl Host {
         let bytes = match input {
             Occurrence::Datagram { payload, .. } => payload.len(),
             Occurrence::Segment { connection, to } => match streams.head(*connection, *to) {
-                Some((_, Segment::Data(data))) => data.len(),
+                Some(Segment::Data(data)) => data.len(),
                 _ => 0,
             },
             _ => 0,
@@ -310,13 +312,15 @@ impl Host {
     /// Takes the next input for a slow processor.
     pub(crate) fn pop_backlog(&mut self) -> Option<Occurrence> {
         let input = self.backlog.pop_front()?;
-        self.backlog_datagrams -= usize::from(matches!(input, Occurrence::Datagram { .. }));
+        if let Occurrence::Datagram { payload, .. } = &input {
+            self.buffered -= buffer_size(payload.len());
+        }
         self.inputs_since_tick += 1;
         Some(input)
     }
 
     pub(crate) fn take_backlog(&mut self) -> VecDeque<Occurrence> {
-        self.backlog_datagrams = 0;
+        self.buffered = 0;
         std::mem::take(&mut self.backlog)
     }
 

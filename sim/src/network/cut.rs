@@ -2,7 +2,7 @@
 
 use super::links::Paths;
 
-/// The kind of traffic that is blocked.
+/// The kind of traffic that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Traffic {
     /// Datagrams and streams.
@@ -11,6 +11,12 @@ pub enum Traffic {
     Datagrams,
     /// Streams only.
     Streams,
+}
+
+impl Traffic {
+    pub(super) fn includes(self, kind: Self) -> bool {
+        self == Self::All || self == kind
+    }
 }
 
 /// A network partition between two sets of nodes, for [`World::cut`](crate::World::cut).
@@ -65,7 +71,7 @@ impl Cut {
     }
 
     pub(super) fn stops(&self, from: usize, to: usize, traffic: Traffic) -> bool {
-        (self.traffic == Traffic::All || self.traffic == traffic) && self.paths.leads(from, to)
+        self.traffic.includes(traffic) && self.paths.leads(from, to)
     }
 }
 

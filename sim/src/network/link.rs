@@ -130,7 +130,7 @@ pub struct Burst {
     pub every: Duration,
     /// Mean time in the bad state.
     pub lasts: Duration,
-    /// The probability of datagram loss during a burst.
+    /// The probability of packet loss during a burst.
     pub loss: Ratio,
 }
 
@@ -299,19 +299,6 @@ impl Link {
             faults.truncated_datagrams += 1;
         }
     }
-
-    /// Returns the delay of a stream segment in nanoseconds. As in TCP, a lost segment is
-    /// retransmitted with exponential backoff.
-    pub(crate) fn segment(&self, draws: &mut Draws, faults: &mut FaultCounts) -> u64 {
-        let mut pause = FIRST_RETRANSMIT;
-        let mut delay = self.latency.sample(draws);
-        while pause < LAST_RETRANSMIT && self.loss.hits(draws) {
-            delay += pause;
-            pause *= 2;
-            faults.retransmitted_segments += 1;
-        }
-        delay
-    }
 }
 
 impl Default for Link {
@@ -319,11 +306,6 @@ impl Default for Link {
         Self::lan()
     }
 }
-
-/// The first retransmission timeout of a stream, in nanoseconds.
-pub(crate) const FIRST_RETRANSMIT: u64 = 200_000_000;
-/// The maximum retransmission timeout.
-pub(crate) const LAST_RETRANSMIT: u64 = 10_000_000_000;
 
 /// Converts a duration to nanoseconds, saturating at 584 years.
 pub(crate) fn nanos(duration: Duration) -> u64 {
@@ -410,19 +392,6 @@ mod tests {
         assert!(link.datagram(100, &mut draws(), &mut faults)[0].is_some());
         assert!(link.datagram(101, &mut draws(), &mut faults)[0].is_none());
         assert_eq!(faults.oversized_datagrams, 1);
-    }
-
-    #[test]
-    fn loss_delays_a_stream() {
-        let link = Link {
-            loss: Ratio::ALWAYS,
-            ..Link::lan()
-        };
-        let mut faults = FaultCounts::default();
-        let delay = link.segment(&mut draws(), &mut faults);
-        assert!(delay > 12_000_000_000, "{delay}");
-        assert_eq!(faults.retransmitted_segments, 6);
-        assert!(Link::lan().segment(&mut draws(), &mut faults) <= 1_000_000);
     }
 
     #[test]

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::network::Link;
+use super::flow::MAX_PAYLOAD;
+use super::packet::{DATAGRAM_HEADERS, SEGMENT_HEADERS};
+use super::{Link, Traffic};
 use crate::node_set::NodeSet;
 
 /// The paths from one set of nodes to another, optionally in both directions.
@@ -24,6 +26,7 @@ impl Paths {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Route {
     paths: Paths,
+    traffic: Traffic,
     link: Link,
 }
 
@@ -39,7 +42,11 @@ impl Route {
             to: other.into_iter().collect(),
             both_ways: true,
         };
-        Self { paths, link }
+        Self {
+            paths,
+            traffic: Traffic::All,
+            link,
+        }
     }
 
     /// Creates a route for one direction only.
@@ -51,6 +58,26 @@ impl Route {
         let mut route = Self::between(from, to, link);
         route.paths.both_ways = false;
         route
+    }
+
+    /// Restricts the route to one kind of traffic. The other kind keeps its link.
+    ///
+    /// Streams normally adapt to [`Link::mtu`]. A route for streams only drops their larger packets
+    /// instead, like a path on which MTU discovery is broken.
+    #[must_use]
+    pub fn only(mut self, traffic: Traffic) -> Self {
+        self.traffic = traffic;
+        self
+    }
+
+    fn max_stream_payload(&self) -> usize {
+        if self.traffic == Traffic::Streams {
+            self.link
+                .mtu
+                .saturating_sub(SEGMENT_HEADERS - DATAGRAM_HEADERS)
+        } else {
+            MAX_PAYLOAD
+        }
     }
 }
 
@@ -98,19 +125,34 @@ impl Links {
         self.single.is_empty() && self.routes.is_empty()
     }
 
-    /// Returns the link from one node to another. The last matching route wins.
+    /// Returns the link for datagrams or for streams from one node to another.
     #[inline]
-    pub(crate) fn of(&self, from: usize, to: usize) -> &Link {
+    pub(crate) fn of(&self, from: usize, to: usize, traffic: Traffic) -> &Link {
         if self.are_alike() {
             return &self.default;
         }
-        let routes = self.routes.iter().rev().map(|(_, route)| route);
-        let route = || {
-            let mut routes = routes.filter(|route| route.paths.leads(from, to));
-            routes.next().map(|route| &route.link)
-        };
+        let route = || self.route(from, to, traffic).map(|route| &route.link);
         let single = self.single.get(&(from, to));
         single.or_else(route).unwrap_or(&self.default)
+    }
+
+    /// Returns the last matching route.
+    fn route(&self, from: usize, to: usize, traffic: Traffic) -> Option<&Route> {
+        let mut routes = self.routes.iter().rev().map(|(_, route)| route);
+        routes.find(|route| route.traffic.includes(traffic) && route.paths.leads(from, to))
+    }
+
+    /// Returns the most bytes of a stream that pass in one packet.
+    pub(super) fn max_stream_payload(&self, from: usize, to: usize) -> usize {
+        self.route(from, to, Traffic::Streams)
+            .filter(|_| !self.single.contains_key(&(from, to)))
+            .map_or(MAX_PAYLOAD, Route::max_stream_payload)
+    }
+
+    /// Returns `true` if any route drops the full packets of streams.
+    pub(super) fn have_black_hole(&self) -> bool {
+        let mut routes = self.routes.iter();
+        routes.any(|(_, route)| route.max_stream_payload() < MAX_PAYLOAD)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Link> {
@@ -135,7 +177,7 @@ mod tests {
         let both = links.add(Route::between(0..4, 4..8, link(2)));
         let there = links.add(Route::one_way([0], [4], link(3)));
         links.set(1, 4, link(4));
-        let mtu = |links: &Links, from, to| links.of(from, to).mtu;
+        let mtu = |links: &Links, from, to| links.of(from, to, Traffic::Datagrams).mtu;
         assert_eq!(
             [(0, 4), (4, 0), (1, 4), (0, 1)].map(|it| mtu(&links, it.0, it.1)),
             [3, 2, 4, 1]

@@ -6,6 +6,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
 use crate::network::link::{Burst, nanos};
+use crate::network::packet::sending_time;
 use crate::rng::{Draws, scale};
 
 /// An assignment of nodes to regions. The latency between regions is added to that of each link.
@@ -149,8 +150,7 @@ impl Uplinks {
 
 /// Returns the transmission time of `bytes`, in nanoseconds.
 fn sending(uplink: &Uplink, bytes: u64) -> u64 {
-    let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(uplink.bytes_per_second.max(1));
-    u64::try_from(nanos).unwrap_or(u64::MAX)
+    sending_time(bytes, uplink.bytes_per_second)
 }
 
 /// The burst state of each (from, to) link. Never iterated, so hash order does not matter.
@@ -175,14 +175,13 @@ impl Bursts {
     /// no influence on its state.
     const STEPS: usize = 64;
 
-    /// Advances the link's state to `now`, and returns `true` if it drops this datagram.
-    pub(crate) fn loses(
+    /// Advances the link's state to `now`, and returns `true` during a burst.
+    pub(crate) fn is_bad(
         &mut self,
         burst: &Burst,
         seed: u64,
         (from, to): (usize, usize),
         now: u64,
-        draws: &mut Draws,
     ) -> bool {
         let (from, to) = (from as u32, to as u32);
         let state = self.0.entry((from, to)).or_insert(BurstState {
@@ -205,7 +204,7 @@ impl Bursts {
             let lasts = -libm::log(unit) * mean(state.bad) as f64;
             state.until = state.since.saturating_add((lasts as u64).max(1));
         }
-        state.bad && burst.loss.hits(draws)
+        state.bad
     }
 }
 
@@ -288,15 +287,14 @@ mod tests {
             loss: Ratio::ALWAYS,
         };
         let mut bursts = Bursts::default();
-        let mut draws = Draws::new(1, 2, 3, 4, 5);
         let lost: Vec<bool> = (0..200_000u64)
-            .map(|n| bursts.loses(&burst, 7, (0, 1), n * SECOND / 10, &mut draws))
+            .map(|n| bursts.is_bad(&burst, 7, (0, 1), n * SECOND / 10))
             .collect();
         let share = lost.iter().filter(|lost| **lost).count();
         let changes = lost.windows(2).filter(|pair| pair[0] != pair[1]).count();
         assert!((16_000..24_000).contains(&share), "{share} of 200,000 lost");
         assert!((3_000..5_000).contains(&changes), "{changes} changes");
-        let after_a_rest = bursts.loses(&burst, 7, (0, 1), u64::MAX / 2, &mut draws);
+        let after_a_rest = bursts.is_bad(&burst, 7, (0, 1), u64::MAX / 2);
         let _either_is_right: bool = after_a_rest;
     }
 

@@ -4,18 +4,24 @@
 //! - `cut`: partitions
 //! - `medium`: regions, uplinks, bursts of loss and replayed datagrams
 //! - `places`, `interfaces`: latencies from network coordinates; the bandwidth of every host
-//! - `transit`: what happens to one datagram or segment
-//! - `stream`: connections, and their segments in flight
+//! - `bottleneck`, `packet`: bandwidth that nodes share; the size of a packet on a link and in a buffer
+//! - `transit`, `segments`: what happens to one datagram; to the packets of a stream
+//! - `stream`, `lane`, `flow`: connections; the bytes of one direction; its window and retransmissions
 //! - `buffers`, `forge`: reusable payload buffers; forged datagrams
 
+mod bottleneck;
 mod buffers;
 mod cut;
+mod flow;
 mod forge;
 mod interfaces;
+mod lane;
 pub(crate) mod link;
 mod links;
 mod medium;
+pub(crate) mod packet;
 pub(crate) mod places;
+mod segments;
 pub(crate) mod stream;
 #[cfg(test)]
 mod tests;
@@ -26,6 +32,8 @@ use std::time::Duration;
 
 use serf_core::{Instant, Params};
 
+use bottleneck::Bottlenecks;
+pub use bottleneck::{Bottleneck, BottleneckId};
 use buffers::Buffers;
 pub use cut::{Cut, CutId, Traffic};
 pub use forge::Forgery;
@@ -62,7 +70,10 @@ pub(crate) struct Network {
     places: Option<Places>,
     interfaces: Option<Interfaces>,
     uplinks: Uplinks,
+    bottlenecks: Bottlenecks,
     bursts: Bursts,
+    /// The bursts of streams, on links where they differ from those of datagrams.
+    stream_bursts: Bursts,
     replays: Replays,
     /// When an old datagram was last replayed.
     replayed: Option<Instant>,
@@ -99,7 +110,9 @@ impl Network {
             places: None,
             interfaces: None,
             uplinks: Uplinks::default(),
+            bottlenecks: Bottlenecks::default(),
             bursts: Bursts::default(),
+            stream_bursts: Bursts::default(),
             replays: Replays::default(),
             replayed: None,
             disturbed: Instant::ZERO,
@@ -120,9 +133,9 @@ impl Network {
         self.changed();
     }
 
-    /// Gives every host this outgoing bandwidth.
-    pub(crate) fn set_bandwidth(&mut self, bytes_per_second: u64) {
-        self.interfaces = Some(Interfaces::new(bytes_per_second));
+    /// Gives every host this outgoing bandwidth, and a send buffer of this many bytes.
+    pub(crate) fn set_bandwidth(&mut self, bytes_per_second: u64, send_buffer: usize) {
+        self.interfaces = Some(Interfaces::new(bytes_per_second, send_buffer));
         self.changed();
     }
 
@@ -146,9 +159,20 @@ impl Network {
         self.changed();
     }
 
-    /// Returns the time at which the queues of all limited uplinks are empty.
+    pub(crate) fn add_bottleneck(&mut self, bottleneck: Bottleneck) -> BottleneckId {
+        let id = self.bottlenecks.add(bottleneck);
+        self.changed();
+        id
+    }
+
+    pub(crate) fn remove_bottleneck(&mut self, id: BottleneckId) {
+        self.bottlenecks.remove(id);
+        self.changed();
+    }
+
+    /// Returns the time at which the queues of all limited uplinks and removed bottlenecks are empty.
     pub(crate) fn busy_until(&self) -> Instant {
-        Instant::from_nanos(self.uplinks.busy_until())
+        Instant::from_nanos(self.uplinks.busy_until().max(self.bottlenecks.drained_at()))
     }
 
     /// Returns the time until which old datagrams can arrive: replayed, or from the queue of an uplink.
@@ -181,7 +205,11 @@ impl Network {
     fn is_within(&self, params: &Params, round_trip: Duration) -> bool {
         let far = self.farthest();
         let within = |link: &Link| link.is_within(far, params, round_trip);
-        self.cuts.is_empty() && self.uplinks.is_empty() && self.links.iter().all(within)
+        self.cuts.is_empty()
+            && self.uplinks.is_empty()
+            && !self.bottlenecks.has_fault()
+            && !self.links.have_black_hole()
+            && self.links.iter().all(within)
     }
 
     /// Returns the typical round-trip time between two nodes, without the jitter of regions.
@@ -189,7 +217,7 @@ impl Network {
         let one_way = |from, to| {
             let far = self.regions.as_ref().map_or(0, |it| it.shortest(from, to));
             let far = far + self.between_places(from, to);
-            self.links.of(from, to).latency.usual() + Duration::from_nanos(far)
+            self.links.of(from, to, Traffic::Datagrams).latency.usual() + Duration::from_nanos(far)
         };
         one_way(one, other) + one_way(other, one)
     }
@@ -212,6 +240,7 @@ impl Network {
         let mut copy = Self::new(self.seed, Link::lan());
         copy.links = self.links.clone();
         copy.cuts.clone_from(&self.cuts);
+        copy.bottlenecks.clone_from(&self.bottlenecks);
         copy.places.clone_from(&self.places);
         copy.set_regions(self.regions.clone());
         copy
@@ -219,9 +248,10 @@ impl Network {
 
     /// Returns `true` if datagrams pass promptly and without loss, apart from the sender's uplink.
     pub(crate) fn is_reliable(&self, from: usize, to: usize, params: &Params) -> bool {
-        let link = self.links.of(from, to);
+        let link = self.links.of(from, to, Traffic::Datagrams);
         let far = self.farthest();
         self.passes(from, to, Traffic::Datagrams)
+            && !self.bottlenecks.has_fault_on((from, to))
             && link.is_fair(far, params)
             && link.plain().is_some()
     }
@@ -280,6 +310,7 @@ impl Network {
             && self.cuts.is_empty()
             && self.regions.is_none()
             && self.places.is_none()
+            && self.bottlenecks.is_empty()
             && self.interfaces.is_none()
             && self.uplinks.is_empty();
         self.plain = self.links.default.plain().filter(|_| same_for_all);

@@ -1,4 +1,4 @@
-//! The delay, loss and corruption of one datagram or segment.
+//! The delay, loss and corruption of one datagram.
 //!
 //! Delays are in nanoseconds. `nth` numbers the packets that the sender sends at one instant.
 
@@ -36,16 +36,29 @@ impl Network {
             self.faults.uplink_overflows += 1;
             return [None, None];
         };
-        let sending = self.sending(from, payload.len(), now);
+        let Some(sending) = self.sending(from, payload.len(), now) else {
+            self.faults.socket_overflows += 1;
+            return [None, None];
+        };
         if !self.passes(from, to, Traffic::Datagrams) {
             self.faults.cut_datagrams += 1;
             return [None, None];
         }
-        let link = self.links.of(from, to);
+        let faults = &mut self.faults;
+        let shared =
+            self.bottlenecks
+                .send((from, to), Traffic::Datagrams, payload.len(), now, faults);
+        let Some(shared) = shared else {
+            return [None, None];
+        };
+        // The queues of a path send at the same time, so the slowest decides.
+        let queued = wait.max(sending).max(shared);
+        let link = self.links.of(from, to, Traffic::Datagrams);
         self.faults.link_fault_datagrams += u64::from(!std::ptr::eq(link, &self.links.default));
         let draws = &mut Draws::new(self.seed, from as u32, to as u32, now, nth);
         if let Some(burst) = &link.burst
-            && self.bursts.loses(burst, self.seed, (from, to), now, draws)
+            && self.bursts.is_bad(burst, self.seed, (from, to), now)
+            && burst.loss.hits(draws)
         {
             self.faults.burst_losses += 1;
             return [None, None];
@@ -55,19 +68,19 @@ impl Network {
         self.faults.uplink_waits += u64::from(wait > 0);
         let far = self.distance(from, to, draws);
         for time in times.iter_mut().flatten() {
-            *time = time.saturating_add(wait.max(sending)).saturating_add(far);
+            *time = time.saturating_add(queued).saturating_add(far);
         }
         times
     }
 
-    /// Queues a packet at its host's interface, and returns the delay until it has been sent.
-    fn sending(&mut self, from: usize, len: usize, now: u64) -> u64 {
+    /// Returns the delay until a datagram has left its host, or `None` if the send buffer is full.
+    fn sending(&mut self, from: usize, len: usize, now: u64) -> Option<u64> {
         let interfaces = self.interfaces.as_mut();
-        interfaces.map_or(0, |it| it.send(from, len, now))
+        interfaces.map_or(Some(0), |interfaces| interfaces.datagram(from, len, now))
     }
 
     /// Samples the delay that regions and places add to that of a link.
-    fn distance(&self, from: usize, to: usize, draws: &mut Draws) -> u64 {
+    pub(super) fn distance(&self, from: usize, to: usize, draws: &mut Draws) -> u64 {
         let regions = self.regions.as_ref();
         regions.map_or(0, |it| it.distance(from, to, draws)) + self.between_places(from, to)
     }
@@ -80,7 +93,7 @@ impl Network {
         now: u64,
         nth: u32,
     ) -> Option<(u64, Old)> {
-        let link = self.links.of(from, to);
+        let link = self.links.of(from, to, Traffic::Datagrams);
         if link.replay == Ratio::NEVER {
             return None;
         }
@@ -99,26 +112,5 @@ impl Network {
             self.replayed = Some(Instant::from_nanos(now));
         }
         Some((link.latency.sample(&mut draws), old?))
-    }
-
-    /// Returns the delay of a segment, and whether the connection breaks with it.
-    pub(crate) fn segment(
-        &mut self,
-        (from, to): (usize, usize),
-        len: usize,
-        now: u64,
-        nth: u32,
-    ) -> (u64, bool) {
-        let sending = self.sending(from, len, now);
-        let link = self.links.of(from, to);
-        let draws = &mut Draws::new(self.seed, from as u32, to as u32, now, nth);
-        let time = link.segment(draws, &mut self.faults);
-        let wait = self.uplinks.segment(from, len, now);
-        let far = self.distance(from, to, draws);
-        self.faults.uplink_waits += u64::from(wait > 0);
-        let severed = len > 0 && link.sever.hits(draws);
-        self.faults.severed_streams += u64::from(severed);
-        let time = time.saturating_add(wait.max(sending));
-        (time.saturating_add(far), severed)
     }
 }

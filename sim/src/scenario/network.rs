@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Invalid, Part, Share, Span, Times};
 use crate::network::Regions;
-use crate::network::{Burst, Latency, Link};
+use crate::network::{Bottleneck, Burst, Latency, Link};
 
 /// Burst loss; see [`Burst`].
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -14,7 +14,7 @@ pub struct BurstLoss {
     pub every: Span,
     /// The mean duration of a burst.
     pub lasts: Span,
-    /// The probability of datagram loss during a burst.
+    /// The probability of packet loss during a burst.
     pub loss: Share,
 }
 
@@ -33,6 +33,12 @@ pub struct Distances {
     /// The maximum extra delay, as a fraction of the distance.
     #[serde(default)]
     pub jitter: f64,
+    /// The bandwidth that each pair of regions shares, in each direction; see [`Bottleneck`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second: Option<u64>,
+    /// The bytes that can wait for that bandwidth. Default: 65,536.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue: Option<u64>,
 }
 
 /// A scenario's network. Unset properties come from [`Link::lan`].
@@ -127,6 +133,23 @@ impl Network {
         Some(Regions::new(of, &distances, places.jitter))
     }
 
+    /// Returns the link between each pair of regions, if their bandwidth is limited.
+    pub(super) fn bottlenecks(&self, count: usize) -> Option<Vec<Bottleneck>> {
+        let places = self.regions.as_ref()?;
+        let bytes_per_second = places.bytes_per_second?;
+        let queue = places.queue.unwrap_or(Bottleneck::DEFAULT_QUEUE);
+        let regions = &self.regions(count)?;
+        let nodes_of = |region| (0..count).filter(move |&node| regions.of(node) == region);
+        let mut links = Vec::new();
+        for one in 0..places.distances.len() {
+            for other in 0..one {
+                let link = Bottleneck::between(nodes_of(one), nodes_of(other), bytes_per_second);
+                links.push(link.queue(queue).healthy());
+            }
+        }
+        Some(links)
+    }
+
     pub(super) fn validate(&self, key: &str) -> Result<(), Invalid> {
         let wrong = |field: &str, value: String, accepted: &str| {
             Err(Invalid::new(&format!("{key}.{field}"), value, accepted))
@@ -147,6 +170,11 @@ impl Network {
             latency.validate(&format!("{key}.latency"))?;
         }
         if let Some(places) = &self.regions {
+            validate_bandwidth(
+                &format!("{key}.regions"),
+                places.bytes_per_second,
+                places.queue,
+            )?;
             let count = places.distances.len();
             let square = places.distances.iter().all(|row| row.len() == count);
             if !square || count == 0 || places.nodes.len() > count {
@@ -167,5 +195,26 @@ impl Network {
             }
         }
         Ok(())
+    }
+}
+
+/// Checks the keys of a shared link in the table `key`.
+pub(super) fn validate_bandwidth(
+    key: &str,
+    bytes_per_second: Option<u64>,
+    queue: Option<u64>,
+) -> Result<(), Invalid> {
+    match (bytes_per_second, queue) {
+        (Some(0), _) => Err(Invalid::new(
+            &format!("{key}.bytes_per_second"),
+            0,
+            "1 or more, such as 125000 for 1 Mbit/s",
+        )),
+        (None, Some(queue)) => Err(Invalid::new(
+            &format!("{key}.queue"),
+            queue,
+            "none without `bytes_per_second`",
+        )),
+        _ => Ok(()),
     }
 }

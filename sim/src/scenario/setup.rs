@@ -84,6 +84,10 @@ impl Model {
         }
         self.start(&mut world);
         world.set_regions(self.network.regions(self.cluster.nodes));
+        let bottlenecks = self.network.bottlenecks(self.cluster.nodes);
+        for bottleneck in bottlenecks.into_iter().flatten() {
+            world.add_bottleneck(bottleneck);
+        }
         Ok(world)
     }
 

@@ -48,6 +48,7 @@ impl World {
         self.engine.set_sender(None);
         self.observers.truth_changed |= matches!(occurrence, Occurrence::Planned(_));
         match occurrence {
+            Occurrence::Transmit { connection, to } => self.sockets().wake_sender(connection, to),
             Occurrence::Work { node } => self.finish_slow_input(node as usize),
             Occurrence::Planned(planned) => match *planned {
                 Planned::Once(op) => self.apply(op),

@@ -7,7 +7,9 @@ use super::World;
 use crate::engine::event::{Op, Planned};
 use crate::engine::lasting::LastingId;
 use crate::hosts::State;
-use crate::network::{Cut, CutId, Forgery, Link, Regions, Route, RouteId, Uplink};
+use crate::network::{
+    Bottleneck, BottleneckId, Cut, CutId, Forgery, Link, Regions, Route, RouteId, Uplink,
+};
 
 impl World {
     /// Limits a node's outgoing bandwidth. `None` removes the limit.
@@ -51,6 +53,20 @@ impl World {
     /// Removes a route.
     pub fn remove_route(&mut self, route: RouteId) {
         self.network.remove_route(route);
+        self.record_network(NetworkChange::SetLinks);
+    }
+
+    /// Makes the traffic between two sets of nodes share a link of limited bandwidth. A packet passes
+    /// through every bottleneck that matches it.
+    pub fn add_bottleneck(&mut self, bottleneck: Bottleneck) -> BottleneckId {
+        let id = self.network.add_bottleneck(bottleneck);
+        self.record_network(NetworkChange::SetLinks);
+        id
+    }
+
+    /// Removes a bottleneck. The packets in its queue still arrive.
+    pub fn remove_bottleneck(&mut self, bottleneck: BottleneckId) {
+        self.network.remove_bottleneck(bottleneck);
         self.record_network(NetworkChange::SetLinks);
     }
 
@@ -223,6 +239,12 @@ impl World {
                 self.schedule(time, Op::RemoveRoute(id));
             }
             Op::RemoveRoute(id) => self.remove_route(id),
+            Op::AddBottleneck(bottleneck) => drop(self.add_bottleneck(bottleneck)),
+            Op::BottleneckFor(bottleneck, time) => {
+                let id = self.add_bottleneck(bottleneck);
+                self.schedule(time, Op::RemoveBottleneck(id));
+            }
+            Op::RemoveBottleneck(id) => self.remove_bottleneck(id),
             Op::ConfigureTags { node, tags } => self.configure_tags(node, tags),
             Op::WriteState { node, scope, batch } => drop(self.write_state(node, scope, &batch)),
             Op::Send { node, to, payload } => {

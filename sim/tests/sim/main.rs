@@ -14,6 +14,7 @@ mod large_clusters;
 mod latency;
 mod layer;
 mod lifeguard;
+mod links;
 mod live;
 mod mass_changes;
 mod members;

@@ -25,7 +25,8 @@ pub struct Coordinates {
 /// After a loss, the ack that counts may be a helper's.
 fn has_delayed_packets(it: &FaultCounts) -> bool {
     let at_hosts = it.late_inputs + it.slow_inputs + it.held_sends + it.clock_drifts;
-    let on_links = it.uplink_waits + it.reordered_datagrams + it.replayed_datagrams;
+    let on_links =
+        it.uplink_waits + it.bottleneck_packets + it.reordered_datagrams + it.replayed_datagrams;
     at_hosts + on_links + it.lost_datagrams + it.burst_losses + it.link_fault_datagrams > 0
 }
 

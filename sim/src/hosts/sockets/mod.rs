@@ -16,6 +16,7 @@ use crate::engine::Engine;
 use crate::engine::event::Occurrence;
 use crate::engine::trace::Entry;
 use crate::network::Network;
+use crate::network::packet::buffer_size;
 use crate::network::stream::{ConnectionId, Segment, Side};
 
 /// The parts of a world that I/O needs.
@@ -89,8 +90,8 @@ impl Sockets<'_> {
         let host = &mut self.hosts[to];
         if host.defers_input(queued) {
             self.engine.set_sender(Some(from));
-            if host.backlog_datagrams < Host::SOCKET_BUFFER {
-                host.backlog_datagrams += 1;
+            if host.buffered < host.receive_buffer {
+                host.buffered += buffer_size(payload.len());
                 let (from, to) = (from as u32, to as u32);
                 let datagram = Occurrence::Datagram { from, to, payload };
                 self.defer(datagram, to as usize);
@@ -190,6 +191,7 @@ impl Sockets<'_> {
             if !self.hosts[node].off {
                 self.send_segment(connection, side.other(), Segment::Reset);
             }
+            self.network.streams.release_if_done(connection);
         }
         backlog
     }

@@ -64,10 +64,7 @@ impl Sockets<'_> {
     }
 
     pub(super) fn send_segment(&mut self, connection: ConnectionId, to: Side, segment: Segment) {
-        let Some(receiver) = self.network.streams.node(connection, to) else {
-            return;
-        };
-        let Some(sender) = self.network.streams.node(connection, to.other()) else {
+        let Some((sender, receiver)) = self.network.streams.path(connection, to) else {
             return;
         };
         if self.hosts[sender].blocked {
@@ -79,36 +76,48 @@ impl Sockets<'_> {
         }
         let now = self.engine.nanos();
         let nth = self.hosts[sender].nth_sent(self.engine.now());
-        let len = match &segment {
-            Segment::Data(payload) => payload.len(),
-            _ => 0,
-        };
-        let (delay, severed) = self.network.segment((sender, receiver), len, now, nth);
-        let at = now.saturating_add(delay);
-        if severed && let Segment::Data(mut payload) = segment {
-            // Half of it arrives; then both sides find the connection broken.
-            payload.truncate(len / 2);
-            self.queue_segment(connection, to, Segment::Data(payload), at);
-            self.queue_segment(connection, to, Segment::Reset, at);
-            self.queue_segment(connection, to.other(), Segment::Reset, at);
+        let severed = matches!(segment, Segment::Data(_))
+            && self.network.severs((sender, receiver), now, nth);
+        let Some(lane) = self.network.streams.lane_mut(connection, to) else {
             return;
+        };
+        match segment {
+            Segment::Data(mut payload) if severed => {
+                payload.truncate(payload.len() / 2);
+                lane.write(Segment::Data(payload));
+                lane.write(Segment::Severed);
+            }
+            whole => lane.write(whole),
         }
-        self.queue_segment(connection, to, segment, at);
+        self.advance_lane(connection, to, Some(nth));
     }
 
-    fn queue_segment(&mut self, connection: ConnectionId, to: Side, segment: Segment, at: u64) {
-        if let Some(at) = self.network.streams.send(connection, to, segment, at) {
-            self.expect_segment(connection, to, at);
+    /// Handles [`Occurrence::Transmit`].
+    pub(crate) fn wake_sender(&mut self, connection: ConnectionId, to: Side) {
+        let lane = self.network.streams.lane_mut(connection, to);
+        if lane.is_some_and(|lane| lane.wake(self.engine.nanos())) {
+            self.advance_lane(connection, to, None);
         }
     }
 
-    fn expect_segment(&mut self, connection: ConnectionId, to: Side, at: u64) {
-        if self.network.streams.node(connection, to).is_some() {
-            let next = Occurrence::Segment { connection, to };
-            // A segment that was queued behind another may be overdue.
-            let at = at.max(self.engine.nanos());
-            self.engine.queue.push(at, next);
+    /// Sends what a lane can send now, and queues its next events. `nth` is the number of the write
+    /// that causes it, if one does.
+    fn advance_lane(&mut self, connection: ConnectionId, to: Side, nth: Option<u32>) {
+        let Some((sender, receiver)) = self.network.streams.path(connection, to) else {
+            return;
+        };
+        let now = self.engine.nanos();
+        let nth = nth.unwrap_or_else(|| self.hosts[sender].nth_sent(self.engine.now()));
+        let have_power = !self.hosts[sender].off && !self.hosts[receiver].off;
+        if let Some(at) = self
+            .network
+            .advance_lane((connection, to), have_power, now, nth)
+        {
+            self.engine
+                .queue
+                .push(at, Occurrence::Transmit { connection, to });
         }
+        self.expect_next(connection, to);
     }
 
     /// Delivers the first segment of a lane, unless it has to wait.
@@ -118,55 +127,42 @@ impl Sockets<'_> {
         to: Side,
         queued: bool,
     ) -> Option<usize> {
-        let receiver = self.network.streams.node(connection, to)?;
-        let sender = self.network.streams.node(connection, to.other())?;
+        let (sender, receiver) = self.network.streams.path(connection, to)?;
         if self.hosts[receiver].defers_input(queued) {
             let segment = Occurrence::Segment { connection, to };
             self.defer(segment, receiver);
             return None;
         }
-        let way = self.network.stream(sender, receiver);
-        // A firewall lets its own refusals through.
-        let refusal = matches!(
-            self.network.streams.head(connection, to),
-            Some((_, Segment::Refused))
-        );
-        let passes = way == Passage::Passes || (refusal && way == Passage::Refused);
-        let passes = passes && !self.hosts[receiver].off;
-        let delivered = match self.network.streams.head(connection, to) {
-            None => false,
-            Some((at, _)) if at > self.engine.nanos() => false,
-            Some((_, Segment::Dial)) if way == Passage::Refused => {
+        let lane = self.network.streams.lane_mut(connection, to)?;
+        let awaits_reader = lane.awaits_reader();
+        let delivered = match lane.receive(self.engine.nanos()) {
+            Some(Segment::Dial) if self.network.stream(sender, receiver) == Passage::Refused => {
                 self.network.faults.rejected_streams += 1;
-                self.network.streams.take(connection, to);
                 self.send_refusal(connection);
                 false
             }
-            // A reset is not retransmitted.
-            Some((_, Segment::Reset)) if !passes => {
-                self.network.streams.take(connection, to);
-                false
-            }
-            Some(_) if !passes => {
-                self.network.faults.stalled_segments += 1;
-                let now = self.engine.nanos();
-                let at = self.network.streams.stall(connection, to, now)?;
-                self.expect_segment(connection, to, at);
-                return None;
-            }
-            Some(_) => {
-                let segment = self.network.streams.take(connection, to)?;
+            Some(segment) if !self.hosts[receiver].off => {
                 self.engine.set_sender(Some(sender));
                 self.arrive(connection, to, receiver, segment)
             }
+            _ => false,
         };
-        self.expect_next(connection, to);
+        if awaits_reader {
+            self.advance_lane(connection, to, None);
+        } else {
+            self.expect_next(connection, to);
+        }
         delivered.then_some(receiver)
     }
 
     fn expect_next(&mut self, connection: ConnectionId, to: Side) {
-        if let Some(at) = self.network.streams.next(connection, to) {
-            self.expect_segment(connection, to, at);
+        let lane = self.network.streams.lane_mut(connection, to);
+        if let Some(at) = lane.and_then(|lane| lane.expect_arrival()) {
+            // A segment that was queued behind another may be overdue.
+            let at = at.max(self.engine.nanos());
+            self.engine
+                .queue
+                .push(at, Occurrence::Segment { connection, to });
         }
         self.network.streams.release_if_done(connection);
     }
@@ -189,6 +185,11 @@ impl Sockets<'_> {
             }
             (Segment::Reset, Some(id)) => {
                 self.broken(connection, to, receiver, id, StreamFailure::Reset)
+            }
+            (Segment::Severed, _) => {
+                let delivered = self.arrive(connection, to, receiver, Segment::Reset);
+                self.send_segment(connection, to.other(), Segment::Reset);
+                delivered
             }
             (Segment::Data(payload), Some(id)) => {
                 for chunk in payload.chunks(self.network.stream_chunk) {
@@ -232,13 +233,14 @@ impl Sockets<'_> {
         let accepted = node.accept_stream(from, local);
         let number = accepted.map_or(u64::MAX, StreamId::as_u64);
         self.engine.record(Entry::Accept, target, number);
-        self.send_segment(connection, Side::Dialer, Segment::Accepted);
         if let Some(id) = accepted {
             self.network.streams.accept(connection, id);
             self.hosts[target]
                 .streams
                 .insert(id, (connection, Side::Target));
-        } else {
+        }
+        self.send_segment(connection, Side::Dialer, Segment::Accepted);
+        if accepted.is_none() {
             // The operating system has accepted it, and the node closes it unread.
             self.send_segment(connection, Side::Dialer, Segment::Reset);
         }

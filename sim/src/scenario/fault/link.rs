@@ -1,12 +1,16 @@
 //! `link`: degrades the links between two sets of nodes, such as regions.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
+use super::partition::Traffic;
 use super::sides::Sides;
 use super::{Case, Course, Kind};
 use crate::Op;
-use crate::network::Route;
+use crate::network::{Bottleneck, Link, Route};
 use crate::scenario::model::Network;
+use crate::scenario::network::validate_bandwidth;
 use crate::scenario::plan::Plan;
 use crate::scenario::{BurstLoss, Invalid, Nodes, Share, Span, Times};
 
@@ -39,6 +43,18 @@ pub struct Links {
     /// Makes the fault intermittent. With a `loss` of 1, the links go down and up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flap: Option<Flap>,
+    /// The kind of traffic that is affected.
+    #[serde(default, skip_serializing_if = "crate::scenario::is_default")]
+    pub traffic: Traffic,
+    /// The largest datagram payload in bytes. For its effect on streams, see [`Route::only`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mtu: Option<usize>,
+    /// The bandwidth that all these links share, in each direction; see [`Bottleneck`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second: Option<u64>,
+    /// The bytes that can wait for that bandwidth. Default: 65,536.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue: Option<u64>,
 }
 
 /// One cycle of an intermittent [`Links`] fault.
@@ -63,6 +79,10 @@ impl Links {
             loss: None,
             burst: None,
             flap: None,
+            traffic: Traffic::All,
+            mtu: None,
+            bytes_per_second: None,
+            queue: None,
         }
     }
 
@@ -72,8 +92,33 @@ impl Links {
             latency: self.latency.or(base.latency),
             loss: self.loss.unwrap_or(base.loss),
             burst: self.burst.or(base.burst),
+            mtu: self.mtu.or(base.mtu),
             ..base.clone()
         }
+    }
+
+    /// Returns the changed link, unless only the bandwidth changes.
+    fn link(&self, base: &Network) -> Option<Link> {
+        let mut network = self.within(base);
+        let mut differs = network != *base;
+        if self.traffic == Traffic::Streams {
+            // Streams adapt to the MTU of the network, but not to one of their own.
+            network.mtu = self.mtu;
+            differs |= self.mtu.is_some();
+        }
+        differs.then(|| network.link())
+    }
+
+    /// Returns the start and the duration of each period in which the fault applies.
+    fn periods(&self, plan: &Plan<'_>) -> Vec<(Duration, Option<Duration>)> {
+        let (Some(Flap { down, up }), Some(end)) = (self.flap, plan.end) else {
+            return vec![(plan.at, plan.lasts())];
+        };
+        let cycle = down.0.saturating_add(up.0);
+        std::iter::successors(Some(plan.at), |at| at.checked_add(cycle))
+            .take_while(|&at| at < end)
+            .map(|at| (at, Some(down.0.min(end - at))))
+            .collect()
     }
 
     fn sides(&self) -> Sides<'_> {
@@ -86,7 +131,11 @@ impl Links {
 
 impl Kind for Links {
     const COURSE: Course = Course::Lasting;
-    const COUNTED: &'static [&'static str] = &["link_fault_datagrams"];
+    const COUNTED: &'static [&'static str] = &[
+        "link_fault_datagrams",
+        "link_fault_segments",
+        "bottleneck_packets",
+    ];
     const DIVIDES: bool = true;
 
     fn nodes_mut(&mut self) -> Vec<&mut Nodes> {
@@ -108,35 +157,51 @@ impl Kind for Links {
                 return case.refuse(".flap", format!("{down} and {up}"), &expected);
             }
         }
-        match network == *base {
-            true => case.refuse(
+        validate_bandwidth(&case.key, self.bytes_per_second, self.queue)?;
+        if self.bytes_per_second.is_none() && self.link(base).is_none() {
+            return case.refuse(
                 "",
                 "identical to the scenario's network",
-                "another latency, loss or burst",
-            ),
-            false => self.sides().accept(case),
+                "another latency, loss, burst, mtu or bandwidth",
+            );
         }
+        self.sides().accept(case)
     }
 
     fn plan(&self, plan: &mut Plan<'_>) {
-        let link = self.within(plan.base).link();
         let (side, other) = self.sides().pick(plan);
-        let route = match self.one_way {
-            true => Route::one_way(side, other, link),
-            false => Route::between(side, other, link),
-        };
-        if let (Some(Flap { down, up }), Some(end)) = (self.flap, plan.end) {
-            let mut at = plan.at;
-            while at < end {
-                plan.world
-                    .schedule(at, Op::RouteFor(route.clone(), down.0.min(end - at)));
-                at = at.saturating_add(down.0).saturating_add(up.0);
-            }
-            return;
-        }
-        plan.once(match plan.lasts() {
-            Some(lasts) => Op::RouteFor(route, lasts),
-            None => Op::AddRoute(route),
+        let traffic = self.traffic.on_network();
+        let route = self.link(plan.base).map(|link| {
+            let new = if self.one_way {
+                Route::one_way
+            } else {
+                Route::between
+            };
+            new(side.clone(), other.clone(), link).only(traffic)
         });
+        let bottleneck = self.bytes_per_second.map(|bytes_per_second| {
+            let new = if self.one_way {
+                Bottleneck::one_way
+            } else {
+                Bottleneck::between
+            };
+            let queue = self.queue.unwrap_or(Bottleneck::DEFAULT_QUEUE);
+            new(side, other, bytes_per_second)
+                .queue(queue)
+                .only(traffic)
+        });
+        for (at, lasts) in self.periods(plan) {
+            let route = route.clone().map(|route| match lasts {
+                Some(lasts) => Op::RouteFor(route, lasts),
+                None => Op::AddRoute(route),
+            });
+            let bottleneck = bottleneck.clone().map(|bottleneck| match lasts {
+                Some(lasts) => Op::BottleneckFor(bottleneck, lasts),
+                None => Op::AddBottleneck(bottleneck),
+            });
+            for op in route.into_iter().chain(bottleneck) {
+                plan.world.schedule(at, op);
+            }
+        }
     }
 }

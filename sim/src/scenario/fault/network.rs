@@ -17,6 +17,16 @@ impl Kind for Network {
 
     fn accept(&self, case: &Case<'_>) -> Result<(), Invalid> {
         self.validate(&case.key)?;
+        let bandwidth = |network: &Self| {
+            let regions = network.regions.as_ref()?;
+            Some((regions.bytes_per_second?, regions.queue))
+        };
+        if bandwidth(self).is_some()
+            && bandwidth(self) != bandwidth(&case.liveness.scenario.network)
+        {
+            let accepted = "that of `network.regions`: a `link` fault changes a bandwidth";
+            return case.refuse(".regions.bytes_per_second", "different", accepted);
+        }
         if let Some(regions) = &self.regions
             && !regions.names.is_empty()
         {

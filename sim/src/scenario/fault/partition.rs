@@ -42,6 +42,16 @@ pub enum Traffic {
     Streams,
 }
 
+impl Traffic {
+    pub(super) fn on_network(self) -> network::Traffic {
+        match self {
+            Self::All => network::Traffic::All,
+            Self::Datagrams => network::Traffic::Datagrams,
+            Self::Streams => network::Traffic::Streams,
+        }
+    }
+}
+
 impl Kind for Partition {
     const COURSE: Course = Course::Lasting;
     const COUNTED: &'static [&'static str] =
@@ -68,11 +78,7 @@ impl Kind for Partition {
             true => Cut::one_way(side, other),
             false => Cut::between(side, other),
         };
-        let cut = cut.only(match self.traffic {
-            Traffic::All => network::Traffic::All,
-            Traffic::Datagrams => network::Traffic::Datagrams,
-            Traffic::Streams => network::Traffic::Streams,
-        });
+        let cut = cut.only(self.traffic.on_network());
         let cut = match self.refuse {
             true => cut.refusing(),
             false => cut,
