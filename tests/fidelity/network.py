@@ -1,6 +1,7 @@
 """A router, and a network namespace for each host. The router counts and drops their packets."""
 
 import json
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -14,6 +15,7 @@ table ip router {
     counter handshakes {}
     chain counting {
         type filter hook forward priority 0
+        iifname "wan*" accept
         ip protocol udp counter name datagrams
         ip protocol tcp counter name segments
         tcp flags syn counter name handshakes
@@ -64,7 +66,9 @@ def add_host(host: int) -> None:
     hosts.add_host(f"host{host}", f"{address(host)}/24")
     hosts.ip(f"address add 10.0.{host}.1/24 dev host{host}")
     # Without `gso_max_segs`, the router would see many segments under one header.
-    hosts.ip("link set eth0 gso_max_segs 1", f"route add default via 10.0.{host}.1", host=f"host{host}")
+    hosts.ip("link set eth0 gso_max_segs 1", host=f"host{host}")
+    # The simulator models CUBIC, which need not be this machine's default.
+    hosts.ip(f"route add default via 10.0.{host}.1 congctl cubic", host=f"host{host}")
 
 
 def inside(host: int) -> list[str]:
@@ -72,13 +76,45 @@ def inside(host: int) -> list[str]:
     return hosts.inside(f"host{host}")
 
 
+def address_set(side: Iterable[int]) -> str:
+    return "{ " + ", ".join(map(address, side)) + " }"
+
+
 def cut_off(side: list[int]) -> None:
     """Silently drops all packets between these hosts and the others."""
-    addresses = "{ " + ", ".join(map(address, side)) + " }"
+    addresses = address_set(side)
     rules = f"""add rule ip router faults ip saddr {addresses} ip daddr != {addresses} drop
         add rule ip router faults ip saddr != {addresses} ip daddr {addresses} drop
     """
     run("nft -f -", rules)
+
+
+def cut_between(one: range, other: range) -> None:
+    for senders, receivers in ((one, other), (other, one)):
+        match = f"ip saddr {address_set(senders)} ip daddr {address_set(receivers)}"
+        run("nft -f -", f"add rule ip router faults {match} drop")
+
+
+def lose(percent: int) -> None:
+    run("nft -f -", f"add rule ip router faults numgen random mod 100 < {percent} drop")
+
+
+def share_link(one: range, other: range, bytes_per_second: int, queue: int) -> None:
+    """Limits the traffic between two sets of hosts, for the rest of the run.
+
+    A queue belongs to one device, so each direction takes a detour through a host that sends it back.
+    """
+    for table, (senders, receivers) in enumerate(((one, other), (other, one)), 1):
+        name = f"wan{table}"
+        hosts.add_host(name, f"10.1.{table}.2/24")
+        hosts.ip(f"address add 10.1.{table}.1/24 dev {name}")
+        hosts.ip(f"route add default via 10.1.{table}.1", host=name)
+        hosts.run(*hosts.inside(name), "tee", "/proc/sys/net/ipv4/ip_forward", input="1")
+        # Packets return on another device than their source is behind.
+        Path(f"/proc/sys/net/ipv4/conf/{name}/rp_filter").write_text("2")
+        run(f"tc qdisc add dev {name} root tbf rate {bytes_per_second}bps burst 8k limit {queue}")
+        hosts.ip(*(f"route add {address(host)} via 10.1.{table}.2 table {table}" for host in receivers))
+        hosts.ip(*(f"rule add iif host{host} table {table}" for host in senders))
 
 
 def heal() -> None:

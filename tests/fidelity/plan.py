@@ -14,6 +14,18 @@ PAYLOAD = 100
 SPLIT = 60
 AFTER_SPLIT = 60
 
+# The share of all packets that is lost, and for how many seconds.
+LOSS_PERCENT = 20
+LOSSY = 420
+
+# A link between two halves, and the events that one node of each sends while it is down.
+THIN_BYTES_PER_SECOND = 125_000
+THIN_QUEUE = 65_536
+BACKLOG = 500
+BACKLOG_PAYLOAD = 400
+# The second of the split in which they begin to.
+BACKLOG_AT = 45
+
 # Seconds within which all nodes must have detected a crash, delivered an event or agreed.
 LIMIT = 180
 
@@ -33,6 +45,11 @@ class Figure(StrEnum):
     SILENT = "Silent host known to all, s"
     HEALING = "Split heals, s"
     SPLIT_TRAFFIC = "Traffic of the split and the next minute, kB"
+    REFUTATIONS = f"Suspicions refuted at {LOSS_PERCENT} % loss"
+    LOSS_TRAFFIC = f"Traffic at {LOSS_PERCENT} % loss, B/s"
+    ZONES_LATENCY = "Event reaches all of three zones with one cut, ms"
+    ZONES_TRAFFIC = "Traffic of those zones, B/s"
+    THIN_HEALING = f"Split with a backlog heals over 1 Mbit/s, s ({AFTER_SPLIT}: not by then)"
 
     # The simulator has no counterpart to these.
     IDLE_TCP_HEADERS = "TCP headers when idle, B/s"
@@ -50,6 +67,18 @@ COMPARED = {
     "killed": [Figure.KILLED],
     "silent": [Figure.SILENT],
     "split": [Figure.HEALING, Figure.SPLIT_TRAFFIC],
+    "loss": [Figure.REFUTATIONS, Figure.LOSS_TRAFFIC],
     # Last, because HashiCorp's agent sends its recent events in every later push/pull.
     "events": [Figure.EVENT_LATENCY, Figure.EVENT_TRAFFIC],
+    "zones": [Figure.ZONES_LATENCY, Figure.ZONES_TRAFFIC],
+    # Nothing can follow it, because the cluster may not recover.
+    "thin": [Figure.THIN_HEALING],
 }
+
+
+def in_zones(events: Samples) -> Samples:
+    """Returns the figures of events that were sent while two of three zones were cut apart."""
+    return {
+        Figure.ZONES_LATENCY: events[Figure.EVENT_LATENCY],
+        Figure.ZONES_TRAFFIC: events[Figure.EVENT_TRAFFIC],
+    }

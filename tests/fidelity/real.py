@@ -13,14 +13,22 @@ import network
 from plan import (
     AFTER_EVENTS,
     AFTER_SPLIT,
+    BACKLOG,
+    BACKLOG_AT,
+    BACKLOG_PAYLOAD,
     EVENTS,
     IDLE,
     LIMIT,
+    LOSS_PERCENT,
+    LOSSY,
     PAYLOAD,
     SPLIT,
+    THIN_BYTES_PER_SECOND,
+    THIN_QUEUE,
     Failure,
     Figure,
     Samples,
+    in_zones,
 )
 from testbed.cluster import Agent, Rpc
 
@@ -209,22 +217,68 @@ class Fleet:
         meter = Meter(self.hosts)
         network.cut_off([host.index for host in side])
         sleep_until(meter.began + SPLIT)
-        for host in self.hosts:
-            host.read_log()
-            if len(host.alive()) == len(self.hosts):
-                raise Failure(f"{host.name} has not noticed the split")
-        network.heal()
-        ended = time.monotonic()
+        ended = self.end_split()
         usage = meter.after(SPLIT + AFTER_SPLIT)
         self.wait("the split has not healed", self.agrees)
+        agreed = self.first_agreement(ended)
+        if agreed is None:
+            raise Failure("the logs show no moment at which the split healed")
         return {
-            Figure.HEALING: [self.first_agreement(ended) - ended],
+            Figure.HEALING: [agreed - ended],
             Figure.SPLIT_TRAFFIC: [usage.compared_bytes / 1000],
             Figure.SPLIT_TCP_HEADERS: [usage.tcp_header_bytes / 1000],
             Figure.SPLIT_CPU: [usage.cpu_us_per_datagram],
         }
 
-    def first_agreement(self, since: float) -> float:
+    def end_split(self) -> float:
+        """Heals a split that every agent has noticed, and returns the time."""
+        for host in self.hosts:
+            host.read_log()
+            if len(host.alive()) == len(self.hosts):
+                raise Failure(f"{host.name} has not noticed the split")
+        network.heal()
+        return time.monotonic()
+
+    def loss(self) -> Samples:
+        network.lose(LOSS_PERCENT)
+        meter = Meter(self.hosts)
+        usage = meter.after(LOSSY)
+        lines = [line for host in self.hosts for at, line in host.agent.lines if at >= meter.began]
+        network.heal()
+        return {
+            Figure.REFUTATIONS: [sum("Refuting a" in line for line in lines)],
+            Figure.LOSS_TRAFFIC: [usage.compared_bytes / LOSSY],
+        }
+
+    def zones(self, has_random_payloads: bool) -> Samples:
+        third = len(self.hosts) // 3
+        network.cut_between(range(third), range(third, 2 * third))
+        samples = self.events(has_random_payloads)
+        network.heal()
+        return in_zones(samples)
+
+    def thin(self) -> Samples:
+        size = len(self.hosts)
+        near, far = range(size // 2), range(size // 2, size)
+        network.share_link(near, far, THIN_BYTES_PER_SECOND, THIN_QUEUE)
+        # A link that passed nothing would look like a cluster that does not heal.
+        self.settle()
+        began = time.monotonic()
+        network.cut_between(near, far)
+        sleep_until(began + BACKLOG_AT)
+        for sender in (0, size - 1):
+            client = Rpc(network.address(sender))
+            for _ in range(BACKLOG):
+                client.event("backlog", random.randbytes(BACKLOG_PAYLOAD))
+        sleep_until(began + SPLIT)
+        ended = self.end_split()
+        sleep_until(ended + AFTER_SPLIT)
+        for host in self.hosts:
+            host.read_log()
+        agreed = self.first_agreement(ended)
+        return {Figure.THIN_HEALING: [AFTER_SPLIT if agreed is None else agreed - ended]}
+
+    def first_agreement(self, since: float) -> float | None:
         """Returns the first time after `since` at which every agent listed all members as alive."""
         changes = [
             (at, host.name, member, is_alive)
@@ -240,4 +294,4 @@ class Fleet:
                 alive_pairs.discard((observer, member))
             if at >= since and len(alive_pairs) == len(self.hosts) ** 2:
                 return at
-        raise Failure("the logs show no moment at which the split healed")
+        return None

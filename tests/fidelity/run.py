@@ -5,7 +5,7 @@
     tests/fidelity/run.py /usr/bin/serf target/release/serf-sim --nodes 30 --hashicorp
 
 Traffic is the mean per node, of datagrams with their IP and UDP headers and of the payload of streams.
-The simulator has no TCP segments, so their headers have rows of their own. A run takes about 15 minutes,
+The simulator does not count TCP headers, so they have rows of their own. A run takes about 25 minutes,
 and fails if a measurement did not happen. On a busy machine, start it with `nice -n -15`.
 
 Needs iproute2, nftables and user namespaces. Everything that the run starts ends with its namespaces.
@@ -52,6 +52,9 @@ def simulate(options: argparse.Namespace) -> Samples:
         "silent": lambda seed: simulator.crash(seed, is_silent=True),
         "split": simulator.split,
         "events": simulator.events,
+        "loss": simulator.loss,
+        "zones": simulator.zones,
+        "thin": simulator.thin,
     }
     total: Samples = {}
     for name in options.scenarios:
@@ -70,6 +73,9 @@ def measure(options: argparse.Namespace) -> Samples:
         "silent": lambda: fleet.crash(is_silent=True),
         "split": fleet.split,
         "events": lambda: fleet.events(options.random_payloads),
+        "loss": fleet.loss,
+        "zones": lambda: fleet.zones(options.random_payloads),
+        "thin": fleet.thin,
     }
     rounds = {"killed": options.crashes, "silent": options.crashes, "split": options.splits}
     trials = [name for name in options.scenarios for _ in range(rounds.get(name, 1))]

@@ -3,21 +3,30 @@
 import json
 import shlex
 import subprocess
+import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
 from plan import (
     AFTER_EVENTS,
     AFTER_SPLIT,
+    BACKLOG,
+    BACKLOG_AT,
+    BACKLOG_PAYLOAD,
     EVENTS,
     IDLE,
     IP_AND_UDP_HEADERS,
     LIMIT,
+    LOSS_PERCENT,
+    LOSSY,
     PAYLOAD,
     SPLIT,
+    THIN_BYTES_PER_SECOND,
+    THIN_QUEUE,
     Failure,
     Figure,
     Samples,
+    in_zones,
 )
 
 # About what a packet takes between two network namespaces.
@@ -44,10 +53,12 @@ class Simulator:
     size: int
     settings: list[str]
 
-    def run(self, seed: int, seconds: int, *settings: str) -> Report:
+    def run(self, seed: int, seconds: int, *settings: str, trace: Path | None = None) -> Report:
         command = [str(self.program), "run", "calm", "--json", f"--nodes={self.size}", f"--seed={seed}"]
         for setting in (f"lasts={seconds}s", f"network.latency={LATENCY}", *settings, *self.settings):
             command += ["--set", setting]
+        if trace:
+            command += ["--trace", str(trace)]
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         if result.returncode != 0:
             reason = json.loads(result.stdout)["failure"] if result.stdout else result.stderr.strip()
@@ -66,13 +77,13 @@ class Simulator:
     def idle(self, seed: int) -> Samples:
         return {Figure.IDLE_TRAFFIC: [self.run(seed, IDLE).bytes_per_second]}
 
-    def events(self, seed: int) -> Samples:
+    def events(self, seed: int, *settings: str) -> Samples:
         work = f'work=[{{ every="1s", until="{EVENTS}s", event.payload={PAYLOAD} }}]'
-        report = self.run(seed, EVENTS + AFTER_EVENTS, work)
+        report = self.run(seed, EVENTS + AFTER_EVENTS, work, *settings)
         latencies = report.delivered_after
         if len(latencies) < EVENTS:
             # A node that gossip has missed waits for a push/pull.
-            latencies = self.run(seed, EVENTS + LIMIT, work).delivered_after
+            latencies = self.run(seed, EVENTS + LIMIT, work, *settings).delivered_after
         if len(latencies) != EVENTS:
             raise Failure(f"seed {seed}: {len(latencies)} of {EVENTS} events reached all nodes")
         return {
@@ -95,3 +106,34 @@ class Simulator:
             Figure.HEALING: [report.healed_after],
             Figure.SPLIT_TRAFFIC: [report.bytes_per_second * (SPLIT + AFTER_SPLIT) / 1000],
         }
+
+    def loss(self, seed: int) -> Samples:
+        with tempfile.TemporaryDirectory() as directory:
+            trace = Path(directory) / "trace"
+            report = self.run(seed, LOSSY, f"network.loss={LOSS_PERCENT / 100}", trace=trace)
+            refutations = trace.read_text().count(" refutes ")
+        return {Figure.REFUTATIONS: [refutations], Figure.LOSS_TRAFFIC: [report.bytes_per_second]}
+
+    def zones(self, seed: int) -> Samples:
+        third = self.size // 3
+        fault = f'fault.0={{ at="0s", partition={{ side="0..{third}", other="{third}..{2 * third}" }} }}'
+        return in_zones(self.events(seed, fault))
+
+    def thin(self, seed: int) -> Samples:
+        side = f'side="0..{self.size // 2}"'
+        link = f"{side}, bytes_per_second={THIN_BYTES_PER_SECOND}, queue={THIN_QUEUE}"
+        period = f'every="10ms", from="{BACKLOG_AT}s", until="{BACKLOG_AT * 1000 + BACKLOG * 10}ms"'
+        work = (f"{{ {period}, event={{ nodes={node}, payload={BACKLOG_PAYLOAD} }} }}" for node in (0, -1))
+        report = self.run(
+            seed,
+            SPLIT + AFTER_SPLIT,
+            f'fault.0={{ at="0s", link={{ {link} }} }}',
+            f'fault.1={{ at="0s", for="{SPLIT}s", partition.{side} }}',
+            f"work=[{', '.join(work)}]",
+            "deployment.seeds=0",
+            # The real payloads are random.
+            "config.compress_streams=false",
+            # A cluster that does not heal is a result.
+            'expect={ unchecked=["agreement"] }',
+        )
+        return {Figure.THIN_HEALING: [AFTER_SPLIT if report.healed_after is None else report.healed_after]}

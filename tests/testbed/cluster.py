@@ -113,10 +113,10 @@ class Rpc:
         return self._take(2)
 
     def event(self, name: str, payload: bytes = b"") -> None:
-        """Sends a user event. Its name and payload have at most 255 bytes each."""
+        """Sends a user event. Its name has at most 255 bytes."""
         self.socket.sendall(
             b"\x82\xa7Command\xa5event\xa3Seq\x02\x83\xa4Name\xd9" + bytes([len(name)]) + name.encode()
-            + b"\xa7Payload\xda\x00" + bytes([len(payload)]) + payload + b"\xa8Coalesce\xc2"
+            + b"\xa7Payload\xda" + len(payload).to_bytes(2, "big") + payload + b"\xa8Coalesce\xc2"
         )
         self._take(1)
 
