@@ -20,6 +20,7 @@ pub(crate) use broadcast::{
 pub use broadcast::{Checksums, Hop, HopAck};
 pub use filter::{Filter, Filters, Names};
 pub use kv::{StateChange, StateDelta, StateDigest, StateVersion};
+pub(crate) use path::{Endpoint, Leg, PathBody, PathMessage};
 pub use serf::{
     Clocks, EventId, EventOffer, JoinIntent, LeaveIntent, MemberTime, Query, QueryResponse, Relay,
     SerfMessage, StateEntry, UserEvent,
@@ -28,6 +29,7 @@ pub use serf::{
 mod broadcast;
 mod filter;
 mod kv;
+mod path;
 mod serf;
 
 /// One message in a datagram.
@@ -77,6 +79,9 @@ pub enum Message<'a> {
     /// The low 16 bits of the XXH3 hash of the receiver's name. Any other node ignores the rest of the
     /// packet. Native wire format only.
     Recipient(u16),
+    /// An encoded message that tests a path to a member, or carries a datagram through a relay. Native wire
+    /// format only.
+    Path(&'a [u8]),
 }
 
 /// Hashes of the sender's members and events, which older releases piggyback on probes. A mismatch
@@ -273,6 +278,8 @@ pub enum StreamMessage<'a> {
     State(&'a [u8]),
     /// A request or a reply, which is acknowledged like [`Direct`](Self::Direct).
     Call(Direct<'a>, DirectKind),
+    /// Asks to use the stream for datagrams. The ping names both ends. Native wire format only.
+    Tunnel(Ping<'a>),
 }
 
 /// A full state exchange (push/pull), readable one entry at a time.

@@ -239,6 +239,16 @@ counters! {
     probes_answered_late,
     /// Reports of membership updates that were sent again, to another root.
     reports_resent,
+    /// Searches for another path to a peer that did not answer.
+    path_searches,
+    /// Datagrams sent through a relay or over a stream.
+    detoured_datagrams,
+    /// Datagrams relayed for peers that do not reach each other.
+    forwarded_datagrams,
+    /// Datagrams that were not relayed because of a limit.
+    refused_forwards,
+    /// Pings sent to find out whether this node is cut off or in a minority.
+    census_pings,
 }
 
 /// Statistics of one broadcast queue.

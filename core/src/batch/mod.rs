@@ -35,6 +35,7 @@ use self::reporter::{Reporter, Unreported};
 use self::roots::Roots;
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
+use crate::context::timers::Timer;
 use crate::dissemination::{Dissemination, GossipReason};
 use crate::gossip::Gossip;
 use crate::member::Slot;
@@ -152,6 +153,23 @@ impl Batcher {
         }
     }
 
+    /// Drops the updates about a member that is being erased, so that the next owner of its slot inherits none.
+    pub(crate) fn forget(&mut self, slot: Slot) {
+        self.relay.unsent.queue.remove(&slot);
+        for queue in self.reporter.queues_mut() {
+            queue.remove(&slot);
+        }
+    }
+
+    /// Returns `true` if all waiting updates are about known members, and a timer will send them.
+    pub(crate) fn is_consistent(&self, members: &Members, cx: &Cx) -> bool {
+        let queues = self.reporter.queues().chain([&self.relay.unsent.queue]);
+        let has_timer = cx.timers.is_set(Timer::Batch) || !cx.is_running();
+        queues
+            .flat_map(|queue| queue.keys())
+            .all(|slot| has_timer && members.get(*slot).is_some())
+    }
+
     /// Returns the accusers of queued updates, so that they can be renumbered.
     pub(crate) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
         self.reporter
@@ -159,7 +177,7 @@ impl Batcher {
             .chain(self.relay.accusers_mut())
     }
 
-    /// Handles [`Timer::Batch`](crate::context::timers::Timer::Batch).
+    /// Handles [`Timer::Batch`].
     pub(crate) fn on_timer(
         &mut self,
         members: &Members,

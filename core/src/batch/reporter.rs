@@ -189,7 +189,12 @@ impl Reporter {
         self.queues_mut().flat_map(queue::accusers_mut)
     }
 
-    fn queues_mut(&mut self) -> impl Iterator<Item = &mut Queue> {
+    pub(super) fn queues(&self) -> impl Iterator<Item = &Queue> {
+        let in_flight = self.in_flight.iter().map(|sent| &sent.report.updates);
+        in_flight.chain([&self.unsent.queue])
+    }
+
+    pub(super) fn queues_mut(&mut self) -> impl Iterator<Item = &mut Queue> {
         let in_flight = self.in_flight.iter_mut().map(|it| &mut it.report.updates);
         in_flight.chain([&mut self.unsent.queue])
     }

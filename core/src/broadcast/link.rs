@@ -72,6 +72,8 @@ pub(crate) struct Item {
     attempts: u8,
     /// Whether it bypasses a relay.
     pub(super) is_detour: bool,
+    /// Whether its receiver is close on the ring, and so probably on this side of a partition.
+    pub(super) is_near: bool,
 }
 
 impl Item {
@@ -86,13 +88,14 @@ impl Item {
             created,
             attempts: 0,
             is_detour: false,
+            is_near: false,
         }
     }
 
-    /// Returns true for a copy that bypasses a relay and covers few members. Behind a partition there is
+    /// Returns true for a copy that bypasses a relay and covers few, distant members. Behind a partition there is
     /// one for every unreachable member.
     pub(super) const fn is_expendable(&self) -> bool {
-        self.is_detour && self.members < FEW_MEMBERS
+        self.is_detour && !self.is_near && self.members < FEW_MEMBERS
     }
 
     /// Removes the range that the peer at `position` has to cover from this item, and returns it.
@@ -319,6 +322,21 @@ impl Link {
         }
     }
 
+    /// Queues the packets in flight again, because they took a path that does not work.
+    pub(super) fn resend(&mut self) {
+        self.reset_timeouts();
+        let lost = self.in_flight.drain(..).flat_map(|packet| packet.items);
+        for item in lost.rev() {
+            self.queued_bytes += item.size;
+            self.queue.push_front(item);
+        }
+    }
+
+    /// Returns the number of consecutive timeouts, if the latest has just happened.
+    pub(super) fn fresh_timeouts(&self, now: Instant) -> Option<u8> {
+        (self.timeouts > 0 && self.last_timeout == now).then_some(self.timeouts)
+    }
+
     /// Forgets the timeouts of a peer that has returned.
     pub(super) fn reset_timeouts(&mut self) {
         self.timeouts = 0;
@@ -360,7 +378,9 @@ impl Link {
         in_flight.chain(&self.queue)
     }
 
+    /// Retransmissions are queued regardless of the limit, so the queue can exceed it.
     pub(super) fn is_consistent(&self) -> bool {
         self.queued_bytes == self.queue.iter().map(|item| item.size).sum::<usize>()
+            && self.queued_bytes <= 2 * MAX_QUEUED_BYTES
     }
 }

@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,10 @@ use crate::wire::native::{append_item, read_message};
 
 /// Links at once. A node needs a few dozen, and more while it bypasses failed members.
 const MAX_LINKS: usize = 512;
+
+/// Members within this many places on the ring get links beyond that limit. A minority would otherwise use
+/// up its links on the other side.
+pub(super) const NEAR: usize = 128;
 
 /// Probe intervals for which an idle link keeps its round-trip estimate.
 const IDLE_PROBES: u32 = 30;
@@ -51,6 +56,16 @@ impl Peer {
         let overhead = self.legacy.as_ref().map_or(HOP_OVERHEAD, ping);
         cx.packet_capacity.saturating_sub(overhead)
     }
+}
+
+/// A peer whose link has just timed out.
+#[derive(Debug)]
+pub(crate) struct SilentPeer {
+    pub(super) id: PeerId,
+    pub(super) position: u64,
+    pub(crate) addr: SocketAddr,
+    /// The timeouts since its last ack.
+    pub(crate) timeouts: u8,
 }
 
 /// A packet that a link wants sent.
@@ -97,6 +112,13 @@ impl Links {
         }
     }
 
+    pub(super) fn resend(&mut self, peer: PeerId, cx: &mut Cx) {
+        if let Some(link) = self.by_peer.get_mut(&peer) {
+            link.resend();
+            schedule(link, cx);
+        }
+    }
+
     /// Learns from a probe. One late ack is more likely a pause than a distant peer, so the estimate
     /// rises in steps.
     pub(super) fn on_probe(&mut self, round_trip: Duration) {
@@ -107,7 +129,8 @@ impl Links {
 
     /// Queues an item for a peer, or counts a drop.
     pub(super) fn push(&mut self, peer: Peer, item: Item, cx: &mut Cx) {
-        let full = self.by_peer.len() >= MAX_LINKS && !self.by_peer.contains_key(&peer.id);
+        let limit = MAX_LINKS + if item.is_near { 2 * NEAR } else { 0 };
+        let full = self.by_peer.len() >= limit && !self.by_peer.contains_key(&peer.id);
         if full && !self.evict(&item, cx) {
             cx.counters.link_drops += 1;
             return;
@@ -174,12 +197,24 @@ impl Links {
         Some((link.peer.position, items))
     }
 
-    /// Handles [`Timer::Link`]. Returns the items that need another relay.
-    pub(super) fn on_timer(&mut self, cx: &mut Cx) -> Vec<(Item, Sector)> {
+    /// Handles [`Timer::Link`]. Returns the items that need another relay, and adds to `silent`.
+    pub(super) fn on_timer(
+        &mut self,
+        silent: &mut Vec<SilentPeer>,
+        cx: &mut Cx,
+    ) -> Vec<(Item, Sector)> {
         let mut reclaimed = Vec::new();
         self.active.retain(|peer| {
             self.by_peer.get_mut(peer).is_some_and(|link| {
                 link.expire(&mut reclaimed, cx);
+                if let Some(timeouts) = link.fresh_timeouts(cx.now) {
+                    silent.push(SilentPeer {
+                        id: link.peer.id,
+                        position: link.peer.position,
+                        addr: link.peer.dest.addr,
+                        timeouts,
+                    });
+                }
                 schedule(link, cx);
                 link.idle_since().is_none()
             })

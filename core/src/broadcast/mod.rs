@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use self::fragments::Reassembly;
 use self::link::{Item, LIFETIME_PROBES, Link, MAX_QUEUED_BYTES};
 pub(crate) use self::links::{Content, Transmission};
-use self::links::{HOP_OVERHEAD, Links};
+use self::links::{HOP_OVERHEAD, Links, SilentPeer};
 use self::ring::{Ring, Sector};
 use self::tree::Forwarded;
 use crate::action::{CommandId, Outcome};
@@ -33,6 +33,7 @@ use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::error::CommandError;
 use crate::limits::{MAX_COMMANDS, gossip_len};
+use crate::member::Slot;
 use crate::membership::Members;
 use crate::message::{Fragment, Hop, HopAck, HopItem, Message, Payload, RepairStep, Topic};
 use crate::stats::QueueStats;
@@ -228,12 +229,31 @@ impl Broadcast {
         true
     }
 
-    /// Handles [`Timer::Link`].
-    pub(crate) fn on_timer(&mut self, members: &Members, cx: &mut Cx) {
-        for (item, sector) in self.links.on_timer(cx) {
+    /// Handles [`Timer::Link`]. Returns the peers that have missed an ack.
+    pub(crate) fn on_timer(&mut self, members: &Members, cx: &mut Cx) -> Vec<SilentPeer> {
+        let mut silent = Vec::new();
+        for (item, sector) in self.links.on_timer(&mut silent, cx) {
             self.bypass(&item, sector, members, cx);
         }
         self.finish_commands(cx.now, cx);
+        silent
+    }
+
+    /// Returns the slot of a silent peer, if it is on the ring.
+    pub(crate) fn slot_of(&mut self, peer: &SilentPeer, members: &Members) -> Option<Slot> {
+        let ring = self.ring.view(members.table());
+        let sector = Sector {
+            after: peer.position.wrapping_sub(1),
+            span: 1,
+        };
+        let mut profiles = ring.members(sector).map(|index| &ring.get(index).profile);
+        let profile = profiles.find(|profile| profile.id == peer.id)?;
+        members.table().find((&profile.name).into())
+    }
+
+    /// Retransmits at once what is in flight to a peer, because there is a new path to it.
+    pub(crate) fn resend(&mut self, peer: PeerId, cx: &mut Cx) {
+        self.links.resend(peer, cx);
     }
 
     fn bypass(&mut self, item: &Item, sector: Sector, members: &Members, cx: &mut Cx) {

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::context::peer::PeerId;
-use crate::member::{ADDRESS_BITS, HOST_BITS, Profile};
+use crate::member::{ADDRESS_BITS, HOST_BITS, Profile, Slot};
 use crate::membership::table::Table;
 use crate::membership::table::record::Record;
 
@@ -75,6 +75,16 @@ impl<'a> RingView<'a> {
         let (last, wraps) = sector.after.overflowing_add(sector.span);
         let lap = if wraps { self.sorted.len() } else { 0 };
         self.first_after(sector.after)..self.first_after(last) + lap
+    }
+
+    /// Returns how many places the member at an index is from the one in `slot`, the shorter way round.
+    pub(crate) fn distance(self, index: usize, slot: Slot) -> usize {
+        let position = self
+            .table
+            .get(slot)
+            .map_or(0, |record| record.profile.position);
+        let apart = (index % self.sorted.len() + 1).abs_diff(self.first_after(position));
+        apart.min(self.sorted.len() - apart)
     }
 
     /// Divides a sector among children. Returns the members of each part, of which the first is

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::congestion::TIMEOUT_MARGIN;
 use super::link::{Item, Link};
-use super::links::Links;
+use super::links::{Links, NEAR};
 use super::ring::{RingView, Sector};
 use crate::context::Cx;
 use crate::context::peer::{Peer, PeerId};
@@ -59,6 +59,7 @@ pub(super) fn cover(
             copy.is_detour = true;
             children.extend(cover(rest, &copy, ring, links, cx));
         }
+        copy.is_near = copy.is_detour && ring.distance(members.start, cx.me) <= NEAR;
         // A silent suspect is probably dead, and otherwise recovers by repair.
         let is_silent = || links.get(child.profile.id).is_some_and(Link::is_silent);
         if child.state() == State::Alive || !is_silent() {

@@ -16,7 +16,7 @@ use super::peer::{Peer, PeerId};
 use super::query::{QueuedQuery, ReplyTo, Response};
 use crate::action::{CommandId, Outcome, StreamId};
 use crate::event::{Event, MemberEvent};
-use crate::member::{Member, Name, Slot};
+use crate::member::{Member, Name, Profile, Slot};
 use crate::message::HopAck;
 use crate::query::{Answer, QueryKey, QuerySummary};
 use crate::secret::Secret;
@@ -70,6 +70,19 @@ pub(crate) enum Output {
     Transmit(PeerId),
     /// Acknowledge a hop.
     HopAck { to: SocketAddr, ack: HopAck },
+    /// Send an encoded path message, which never takes a detour itself.
+    Path {
+        to: Arc<Profile>,
+        over_stream: bool,
+        message: Vec<u8>,
+    },
+    /// Send a finished datagram over a tunnel.
+    Tunnel {
+        to: Arc<Profile>,
+        datagram: Box<[u8]>,
+    },
+    /// Write whole datagrams, with their lengths, to an open tunnel.
+    WriteTunnel { id: StreamId, bytes: Vec<u8> },
     /// Open a stream.
     OpenStream { id: StreamId, to: SocketAddr },
     /// Write a request or a reply.
@@ -144,6 +157,8 @@ pub(crate) enum StreamContent {
     Ping(u32, Name),
     /// The answer to a probe or a direct message, with its payload.
     Ack(u32, Vec<u8>),
+    /// The request for a tunnel to the named member.
+    Tunnel(Name),
     /// The direct message with this id.
     Direct(u64),
     /// The full state for a push/pull. It is a refusal if all of the names are refused; see
@@ -208,6 +223,10 @@ impl Outbox {
         }
         self.queue.push_back(output);
         true
+    }
+
+    pub(crate) fn is_half_full(&self) -> bool {
+        self.queue.len() >= self.limit / 2
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -28,6 +28,8 @@ timers! {
     ProbeEnd,
     /// Ping a member that has missed a probe, or suspect it.
     Overdue,
+    /// Take the next step of a census.
+    Census,
     /// Begin the next probe.
     Probe,
     /// Send a nack for an indirect probe.
@@ -62,6 +64,10 @@ timers! {
     State,
     /// A link has a packet to send or to retransmit.
     Link,
+    /// Continue a search for a path, or test a direct one.
+    Path,
+    /// Close a tunnel.
+    Tunnel,
     /// Ask for missing events or state changes.
     Gap,
     /// Repair the members without waiting for a probe.

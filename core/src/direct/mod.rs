@@ -2,7 +2,8 @@
 //!
 //! A small message goes over the peer's link, which retransmits it. If no receipt arrives, or the
 //! message is large, or the peer runs an older release, it goes over a stream, whose result is
-//! final. The receiver discards duplicates, and acknowledges a message only if the application's
+//! final. A large message whose stream does not connect takes the link as well, which can use a relay.
+//! The receiver discards duplicates, and acknowledges a message only if the application's
 //! queue can hold it. A request stays in flight until its reply arrives. All of the sender's limits
 //! are per peer.
 
@@ -29,6 +30,7 @@ use crate::limits::{MAX_COMMANDS, MAX_MESSAGE, SizeError};
 use crate::member::Name;
 use crate::membership::Members;
 use crate::message::{self, DirectKind, Payload, StreamMessage};
+use crate::paths::Paths;
 use crate::time::Instant;
 use crate::transport::streams::{Role, Streams};
 
@@ -74,6 +76,8 @@ pub(crate) struct Outgoing {
     payload: Arc<[u8]>,
     /// When to fall back to a stream. The far future while it has one or awaits its reply.
     due: Instant,
+    /// When to try the link too, if the message began on a stream that has not connected yet.
+    link_due: Instant,
     stream: Option<StreamId>,
     attempts: u32,
     was_sent: bool,
@@ -100,6 +104,7 @@ impl Direct {
         &mut self,
         (member, payload, kind): (&str, &[u8], DirectKind),
         members: &Members,
+        paths: &Paths,
         links: &mut Broadcast,
         cx: &mut Cx,
     ) -> Result<CommandId, CommandError> {
@@ -149,6 +154,7 @@ impl Direct {
             kind,
             payload: payload.into(),
             due: cx.now,
+            link_due: Instant::FAR_FUTURE,
             stream: None,
             attempts: 0,
             was_sent: false,
@@ -160,11 +166,14 @@ impl Direct {
         let own = cx.name.clone();
         let outgoing = self.in_flight.entry(id).or_insert(outgoing);
         let message = message::Direct::new(id, &profile.name, &own, payload);
-        if linked && !is_local && size <= LINK_MESSAGE && bytes <= LINK_BYTES {
+        let fits_link = linked && !is_local && bytes <= LINK_BYTES;
+        if fits_link && (size <= LINK_MESSAGE || paths.is_relayed(profile.addr)) {
             let peer = Peer::member(profile, cx);
             links.send(&peer, &Payload::Direct(message, kind), cx);
             outgoing.due = cx.now + cx.params.probe_timeout * 3 / 2;
             outgoing.was_sent = true;
+        } else if fits_link {
+            outgoing.link_due = cx.now + cx.params.probe_timeout * 3 / 2;
         }
         let wake = outgoing.due.min(outgoing.deadline);
         cx.timers.set_earlier(Timer::Direct, wake);
@@ -175,9 +184,38 @@ impl Direct {
         Ok(command)
     }
 
-    /// Returns what a message's stream carries.
-    pub(crate) fn get<'a>(&'a self, id: u64, own: &'a Name) -> Option<StreamMessage<'a>> {
-        let outgoing = self.in_flight.get(&id)?;
+    /// Sends the messages whose streams have not connected in time over their links.
+    pub(crate) fn fall_back_to_links(
+        &mut self,
+        members: &Members,
+        links: &mut Broadcast,
+        cx: &mut Cx,
+    ) {
+        let own = cx.name.clone();
+        for (&id, outgoing) in &mut self.in_flight {
+            if cx.now < outgoing.link_due {
+                continue;
+            }
+            outgoing.link_due = Instant::FAR_FUTURE;
+            if let Some(record) = members
+                .named((&outgoing.to).into())
+                .filter(|record| record.profile.batches)
+            {
+                let message = message::Direct::new(id, &outgoing.to, &own, &outgoing.payload);
+                let peer = Peer::member(&record.profile, cx);
+                links.send(&peer, &Payload::Direct(message, outgoing.kind), cx);
+            }
+        }
+    }
+
+    /// Returns what a message's stream carries, now that it has connected.
+    pub(crate) fn on_connected<'a>(
+        &'a mut self,
+        id: u64,
+        own: &'a Name,
+    ) -> Option<StreamMessage<'a>> {
+        let outgoing = self.in_flight.get_mut(&id)?;
+        outgoing.link_due = Instant::FAR_FUTURE;
         let message = message::Direct::new(id, &outgoing.to, own, &outgoing.payload);
         Some(match outgoing.kind {
             DirectKind::Message => StreamMessage::Direct(message),
@@ -238,7 +276,10 @@ impl Direct {
                 outgoing.was_sent = true;
             }
         }
-        let times = self.in_flight.values().flat_map(|it| [it.due, it.deadline]);
+        let times = self
+            .in_flight
+            .values()
+            .flat_map(|it| [it.due, it.link_due, it.deadline]);
         let next = times.filter(|at| *at > now).min();
         cx.timers.set_first(Timer::Direct, next);
     }

@@ -39,7 +39,7 @@ pub(crate) fn append(meta: &mut Vec<u8>, release: Option<Release>) {
 }
 
 /// Returns the release that follows the run id in metadata.
-pub(super) fn advertised(meta: &[u8]) -> Option<Release> {
+pub(crate) fn advertised(meta: &[u8]) -> Option<Release> {
     let trailer = trailer(meta);
     let run_id = trailer.iter().position(|byte| *byte < 0x80)?;
     trailer.get(run_id + RUN_ID_LEN..)?.first_chunk().copied()

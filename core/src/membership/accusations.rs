@@ -186,8 +186,20 @@ impl Members {
         self.hasten_suspicion(slot, cx);
     }
 
+    /// Times the suspicions that came in batches. Once a cluster has become small, no verdict ends them.
+    pub(crate) fn time_batched_suspicions(&mut self, cx: &mut Cx) {
+        if self.table.count(State::Suspect) == self.suspicions.len() {
+            return;
+        }
+        for slot in 0..self.table.slots() {
+            if self.suspicions.get(slot).is_none() {
+                self.hasten_suspicion(slot, cx);
+            }
+        }
+    }
+
     /// Shortens a running suspicion to the minimum timeout.
-    fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
+    pub(crate) fn hasten_suspicion(&mut self, slot: Slot, cx: &mut Cx) {
         let record = self.table.get(slot);
         if record.is_some_and(|record| record.state() == State::Suspect) && !self.is_confirmed(slot)
         {

@@ -8,6 +8,7 @@ use crate::context::Cx;
 use crate::context::dest::Dest;
 use crate::context::outbox::Output;
 use crate::event::{Cause, MemberEvent, MemberEventKind};
+use crate::member::Slot;
 use crate::message::{RawName, Sync, SyncEntry};
 use crate::wire::{Wire, memberlist, native};
 
@@ -65,6 +66,21 @@ impl Cx {
             0 => self.unknown_peer_wire(),
             _ => self.wire_to(&record.profile),
         }
+    }
+}
+
+impl Members {
+    /// Returns the live member of the tree that a destination stands for, in linear time.
+    pub(crate) fn slot_at(&self, to: Dest) -> Option<Slot> {
+        if !to.tree {
+            return None;
+        }
+        let mut live = self
+            .table
+            .iter()
+            .filter(|(_, record)| record.state().is_live());
+        live.find(|(_, record)| record.profile.addr == to.addr)
+            .map(|(slot, _)| slot)
     }
 }
 

@@ -275,6 +275,20 @@ impl Members {
         cx.timers.set_first(Timer::Suspicion, first);
     }
 
+    /// Returns `true` if only suspects are timed, and the timer runs for the earliest of them.
+    pub(crate) fn are_suspicions_consistent(&self, cx: &Cx) -> bool {
+        let is_suspect = |slot| {
+            self.get(slot)
+                .is_some_and(|record| record.state() == State::Suspect)
+        };
+        let deadlines = [
+            self.suspicions.first_deadline(),
+            self.rounds.first_deadline(),
+        ];
+        let is_watched = |deadline| !cx.is_running() || cx.timers.at(Timer::Suspicion) <= deadline;
+        self.suspicions.members().all(is_suspect) && deadlines.into_iter().flatten().all(is_watched)
+    }
+
     /// Extends all suspicions after a stall. The pings of the rounds in progress prove nothing now.
     pub(crate) fn postpone_suspicions(&mut self, by: Duration, cx: &mut Cx) {
         self.rounds = Rounds::default();

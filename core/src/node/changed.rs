@@ -135,6 +135,7 @@ impl Node {
             self.cx.outbox.members = self.members.table().len();
             self.cx.member_event(record, kind, cause);
             if !matches!(kind, MemberEventKind::Join | MemberEventKind::Update) {
+                self.paths.forget(slot, record.profile.addr);
                 let peer = Some(&record.profile.name);
                 let why = StreamFailure::MemberGone;
                 self.direct.fail_if(peer, |_| true, why, &mut self.cx);
@@ -166,6 +167,7 @@ impl Node {
                 self.abandon_probe();
             }
             self.detector.forget(slot);
+            self.batcher.forget(slot);
             self.coordinates.forget(slot);
             self.states.forget_member(slot);
             self.report(slot, MemberEventKind::Reap, cause.clone());
@@ -313,10 +315,11 @@ impl Node {
                 self.on_dial_ended(purpose, peer, Some(result.map(|()| wire)));
             }
             Role::Direct(message) => self.direct.on_result(message, result, &mut self.cx),
-            Role::Ping { seq, .. } => {
+            Role::Ping { seq, target, .. } => {
                 self.detector.on_stream_ping_done(seq, result.is_ok());
                 if result == Err(StreamFailure::Refused) {
                     let Self { cx, members, .. } = self;
+                    members.on_refusal(&target, cx);
                     self.detector.request_indirect_dials(seq, members, cx);
                 }
             }

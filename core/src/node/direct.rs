@@ -86,7 +86,8 @@ impl Node {
         if !(kind.is_reply() && cx.phase == Phase::Leaving) {
             cx.check_running()?;
         }
-        self.direct.send(message, members, &mut self.broadcast, cx)
+        self.direct
+            .send(message, members, &self.paths, &mut self.broadcast, cx)
     }
 
     /// Gives up a message or request and frees its slot. It ends with [`StreamFailure::Cancelled`], but may

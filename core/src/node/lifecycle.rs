@@ -170,6 +170,7 @@ impl Node {
     pub(super) fn stop(&mut self) {
         self.cx.phase = Phase::Stopped;
         self.transport.streams.abandon_all(&mut self.cx);
+        self.transport.close_tunnels(&mut self.cx);
         for join in self.push_pull.joins.take() {
             self.cx.done(join.id, join.outcome());
         }

@@ -13,6 +13,7 @@
 //! - `batches`: applying reports and batches, and verifying their verdicts
 //! - `changed`: the consequences of a change
 //! - `replication`: dispatching broadcast payloads, and the steps of a repair
+//! - `detours`: searching for paths, and reading what arrives on them
 //! - `merge`, `clocks`: merging a push/pull
 //! - `output`: turning pending outputs into actions
 //! - `replay`: applying journals
@@ -24,6 +25,7 @@ mod batches;
 mod changed;
 mod clocks;
 mod commands;
+mod detours;
 mod direct;
 mod invariants;
 mod join;
@@ -74,6 +76,7 @@ use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::Table;
 use crate::membership::table::pool::ProfilePool;
 use crate::membership::table::record::{Record, State};
+use crate::paths::Paths;
 use crate::probe::Detector;
 use crate::push_pull::PushPull;
 use crate::push_pull::redial::Redial;
@@ -103,6 +106,7 @@ pub struct Node {
     /// `None` if there is no admission rule.
     admission: Option<Box<Admission>>,
     bans: Bans,
+    paths: Paths,
     cx: Cx,
     detector: Detector,
     members: Members,
@@ -241,6 +245,7 @@ impl Node {
             batcher: Batcher::default(),
             admission: None,
             bans: Bans::default(),
+            paths: Paths::default(),
             leave: None,
             states: States::default(),
             cx,

@@ -19,7 +19,7 @@ use crate::limits::RESPONSE_PACKET;
 use crate::message::{
     Ack, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage, StreamMessage,
 };
-use crate::packet::{Fill, Packer};
+use crate::packet::{Fill, Packer, Routing};
 use crate::push_pull::write::{write_state, write_sync};
 use crate::queries::respond::relayed;
 use crate::time::Instant;
@@ -159,7 +159,16 @@ impl Node {
                 let member = &self.members.get(suspect)?.profile;
                 let envelope = &self.transport.envelope;
                 envelope.offer_primary_key(seq, member, &mut self.cx);
-                sent(self.pack(|it| it.write_verification(seq, suspect, buf)))
+                if self.members.needs_refusal(suspect, &self.cx) {
+                    self.transport.streams.test_refusal(member, &mut self.cx);
+                }
+                // Every node verifies a crash, so only those that know of a partial partition search.
+                let watched = self.paths.is_partitioned().then_some(suspect);
+                sent(self.pack(|packer| {
+                    packer
+                        .watching(watched)
+                        .write_verification(seq, suspect, buf)
+                }))
             }
             Output::Announcement { member, to } => {
                 sent(self.pack(|it| it.write_announcement(member, to, buf)))
@@ -179,7 +188,14 @@ impl Node {
             }
             Output::Question { to, query } => {
                 let message = Message::Serf(query.message());
-                sent(self.pack(|it| it.lone_packet(to, buf, message, query.is_about_keys())))
+                let sealed = query.is_about_keys();
+                // Other queries have also been sent over links, which find their own paths.
+                let watched = sealed.then(|| self.members.slot_at(to)).flatten();
+                sent(self.pack(|packer| {
+                    packer
+                        .watching(watched)
+                        .lone_packet(to, buf, message, sealed)
+                }))
             }
             Output::Response {
                 link: Some(peer),
@@ -194,7 +210,12 @@ impl Node {
                 let sealed = response.sealed;
                 let response = response.message(source_name);
                 let message = Message::Serf(SerfMessage::QueryResponse(response));
-                sent(self.pack(|it| it.lone_packet(to, buf, message, sealed)))
+                let watched = self.members.slot_at(to);
+                sent(self.pack(|packer| {
+                    packer
+                        .watching(watched)
+                        .lone_packet(to, buf, message, sealed)
+                }))
             }
             Output::Relay { via, relayed } => {
                 let (reply_to, response) = *relayed;
@@ -239,6 +260,20 @@ impl Node {
             Output::HopAck { to, ack } => {
                 let to = Dest::unknown(to, Wire::Native);
                 sent(self.pack(|it| it.lone_packet(to, buf, Message::HopAck(ack), false)))
+            }
+            Output::Path {
+                to,
+                over_stream,
+                message,
+            } => sent(self.pack(|packer| packer.write_leg(&to, over_stream, &message, buf))),
+            Output::Tunnel { to, datagram } => {
+                self.transport.send_tunnelled(&to, &datagram, &mut self.cx);
+                None
+            }
+            Output::WriteTunnel { id, bytes } => {
+                self.cx.counters.stream_bytes_sent += bytes.len() as u64;
+                buf.extend(bytes);
+                Some(Action::WriteStream { id })
             }
             Output::OpenStream { id, to } => Some(Action::OpenStream { id, to }),
             Output::Write(to, content) => self.write_content(to, &content, buf),
@@ -285,8 +320,14 @@ impl Node {
                 source: self.cx.addr,
                 source_name: (&name).into(),
             }),
+            StreamContent::Tunnel(target) => StreamMessage::Tunnel(Ping {
+                seq: 0,
+                target: target.into(),
+                source: self.cx.addr,
+                source_name: (&name).into(),
+            }),
             StreamContent::Ack(seq, payload) => StreamMessage::Ack(Ack { seq: *seq, payload }),
-            StreamContent::Direct(id) => self.direct.get(*id, &name)?,
+            StreamContent::Direct(id) => self.direct.on_connected(*id, &name)?,
             StreamContent::StateVersions => {
                 versions = write_versions(&self.states, &self.members, &self.cx);
                 StreamMessage::StateVersions(&versions)
@@ -343,6 +384,8 @@ impl Node {
             states: &mut self.states,
             gossip: &mut self.gossip,
             transport: &mut self.transport,
+            paths: &mut self.paths,
+            routing: Routing::Current,
             cx: &mut self.cx,
         });
         if self.gossip.has_updates() {

@@ -52,18 +52,14 @@ impl Node {
         if self.cx.phase == Phase::Stopped {
             return;
         }
-        self.receive(from, bytes);
-        // These apply only to later messages of the same packet.
-        self.repair.received = None;
-        self.legacy.digest = None;
+        if let Some(bytes) = self.transport.accept_datagram(bytes, &mut self.cx) {
+            self.receive(from, bytes);
+        }
     }
 
-    /// Removes the envelope of a datagram and dispatches its messages.
+    /// Decrypts a datagram whose label has been removed, and dispatches its messages.
     #[inline(always)]
-    fn receive(&mut self, from: SocketAddr, bytes: &[u8]) {
-        let Some(bytes) = self.transport.accept_datagram(bytes, &mut self.cx) else {
-            return;
-        };
+    pub(super) fn receive(&mut self, from: SocketAddr, bytes: &[u8]) {
         if self.bans.blocks_datagram(from, &self.members, &mut self.cx) {
             return;
         }
@@ -71,6 +67,9 @@ impl Node {
             None => self.read_packet(from, bytes),
             Some(_) => self.receive_sealed(from, bytes),
         }
+        // These apply only to later messages of the same packet.
+        self.repair.received = None;
+        self.legacy.digest = None;
     }
 
     #[inline(never)]
@@ -166,6 +165,7 @@ impl Node {
             }
             Message::Serf(message) => self.on_serf_message(wire, message),
             Message::Hop(hop) => self.on_hop(hop),
+            Message::Path(encoded) => self.on_path_message(encoded),
             Message::HopAck(ack) => {
                 self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
                 self.flush_state();
@@ -250,6 +250,13 @@ impl Node {
         if self.bans.blocks_name(ping.source_name, from, &mut self.cx) {
             return;
         }
+        if self.detector.stalls.are_frequent(&self.cx)
+            && self.uses_batches()
+            && ping.seq != KEY_OFFER_SEQ
+            && self.detector.stalls.is_repeated(ping.seq)
+        {
+            return;
+        }
         let notify = self.members.name_if_departed(ping.source_name, &self.cx);
         let to = given_or(ping.source, from);
         // A namesake pings during its vote. This node's checksums may match all others, and show nothing.
@@ -320,7 +327,21 @@ impl Node {
     #[inline]
     fn on_ack(&mut self, wire: Wire, ack: &Ack<'_>) {
         let checksums = self.repair.received.take();
-        match self.detector.on_ack(ack.seq, &mut self.cx) {
+        match self
+            .detector
+            .on_ack(ack.seq, self.paths.arrival, &self.members, &mut self.cx)
+        {
+            // The round trip of a detour says nothing about the distance.
+            Acked::Detoured { slot, stream } => {
+                self.members.on_probe_answered(slot);
+                if let Some(stream) = stream {
+                    self.transport.streams.abandon(stream, &mut self.cx);
+                }
+                if let Some(theirs) = checksums {
+                    self.on_checksums(theirs, |node| node.members.get(slot));
+                }
+            }
+            Acked::Census { slot } => return self.paths.prefer_relay(slot),
             Acked::Direct { slot, sent } => {
                 self.members.on_probe_answered(slot);
                 let coordinates = &mut self.coordinates;
@@ -388,6 +409,9 @@ impl Node {
     /// Processes a stream input. Inputs for closed streams are ignored. Never fires a timer.
     pub fn handle_stream(&mut self, id: StreamId, input: StreamInput<'_>, now: Instant) {
         self.begin_input(now, || Input::stream(id, input));
+        if self.transport.is_tunnel(id) {
+            return self.on_tunnel_input(id, input);
+        }
         let closed = match self.transport.on_stream_input(id, input, &mut self.cx) {
             Progress::Pending => return,
             Progress::Closed(closed) => Some(closed),
@@ -471,6 +495,17 @@ impl Node {
                 let references = identify::references(&ping, members, &mut self.push_pull.rng, cx);
                 reply(StreamContent::Ack(ping.seq, references), cx);
                 Ok(())
+            }
+            (Role::Inbound, Ok(StreamMessage::Tunnel(ping))) if ping.target == self.cx.name => {
+                let member = self.members.named(ping.source_name);
+                match member.filter(|member| member.profile.addr == ping.source) {
+                    Some(member) => {
+                        self.transport
+                            .accept_tunnel(id, &member.profile, &mut self.cx);
+                        return None;
+                    }
+                    None => Err(StreamFailure::Declined),
+                }
             }
             (Role::Inbound, Ok(StreamMessage::Serf(message))) => {
                 self.on_serf_message(wire, &message);

@@ -77,13 +77,20 @@ impl Node {
             Timer::Prune => self.expire_prunes(),
             Timer::Query => self.expire_queries(),
             Timer::Reminder => self.query_handler().remind(),
-            Timer::Direct => self.direct.on_timer(streams, cx),
+            Timer::Direct => {
+                self.direct
+                    .fall_back_to_links(members, &mut self.broadcast, cx);
+                self.direct.on_timer(streams, cx);
+            }
             Timer::State => self.states.expire_states(members, cx),
             Timer::LargeEvent => self.legacy.gateway.sync(members, streams, cx),
             Timer::Link => {
-                self.broadcast.on_timer(members, cx);
+                self.expire_links();
                 self.flush_state();
             }
+            Timer::Path => self.paths.on_timer(members, cx),
+            Timer::Tunnel => self.transport.expire_tunnels(cx),
+            Timer::Census => self.advance_census(),
             Timer::Gap => self.repair_gaps(),
             Timer::CatchUp => self.catch_up(),
             Timer::Depart => self.depart(),
@@ -98,6 +105,7 @@ impl Node {
             return;
         }
         self.cx.counters.stalls += 1;
+        self.detector.stalls.record(&self.cx);
         self.detector.adjust_health(1, &mut self.cx);
         self.members.postpone_suspicions(late, &mut self.cx);
     }
@@ -105,6 +113,9 @@ impl Node {
     /// Marks suspects as dead if they have not refuted in time.
     fn expire_suspicions(&mut self) {
         self.expire_rounds();
+        if !self.uses_batches() {
+            self.members.time_batched_suspicions(&mut self.cx);
+        }
         while let Some(expiry) = self.members.expire_suspicion(&mut self.cx) {
             match expiry {
                 Expiry::Verdict(verdict) => self.send_verdict(verdict),
@@ -120,6 +131,9 @@ impl Node {
             self.transport
                 .envelope
                 .on_probe_timeout(target.profile.addr, cx);
+        }
+        if let Some(target) = self.detector.target() {
+            self.paths.on_probe_timeout(target, members, cx);
         }
         if let Some((seq, member)) = self.detector.ask_helpers(members, cx) {
             let stream = self.transport.streams.ping(seq, &member, cx);
@@ -140,6 +154,18 @@ impl Node {
     fn suspect_overdue(&mut self) {
         while let Some(silent) = self.detector.expire_overdue(&self.members, &mut self.cx) {
             self.suspect(silent);
+        }
+    }
+
+    /// Suspects the members that a minority does not reach. It cannot expect confirmations.
+    fn advance_census(&mut self) {
+        for slot in self.detector.advance_census(&self.members, &mut self.cx) {
+            self.suspect(Silent {
+                slot,
+                refused: false,
+                overdue_for: Duration::ZERO,
+            });
+            self.members.hasten_suspicion(slot, &mut self.cx);
         }
     }
 

@@ -14,6 +14,7 @@ use crate::kv::data::{ClusterState, NodeState};
 use crate::member::{Member, Name};
 use crate::membership::table::record::Record;
 use crate::message::Payload;
+use crate::reachability::Reachability;
 use crate::stats::{Counters, QueueReport};
 
 impl Node {
@@ -64,6 +65,16 @@ impl Node {
     pub fn dissemination(&self) -> Dissemination {
         self.batcher
             .dissemination(&self.members, &self.broadcast, &self.cx)
+    }
+
+    /// Returns whether this node seems cut off or in a minority, and which peers it reaches only by a detour.
+    /// It may take time linear in the number of members.
+    #[must_use]
+    pub fn reachability(&self) -> Reachability {
+        Reachability {
+            side: self.detector.side(&self.members, &self.cx),
+            detours: self.paths.detours(&self.members, &self.cx),
+        }
     }
 
     /// Returns this node's incarnation number.

@@ -10,10 +10,11 @@ use crate::coordinates::Coordinates;
 use crate::gossip::{Gossip, accusation};
 use crate::kv::States;
 use crate::limits::RESPONSE_PACKET;
-use crate::member::{Name, Slot};
+use crate::member::{Name, Profile, Slot};
 use crate::membership::Members;
 use crate::membership::table::record::State;
 use crate::message::{Accusation, Ack, Checksums, Hop, Message, Ping, StateDigest};
+use crate::paths::Paths;
 use crate::queries::Queries;
 use crate::transport::Transport;
 use crate::transport::writer::Writer;
@@ -27,10 +28,69 @@ pub(crate) struct Packer<'a> {
     pub(crate) states: &'a mut States,
     pub(crate) gossip: &'a mut Gossip,
     pub(crate) transport: &'a mut Transport,
+    pub(crate) paths: &'a mut Paths,
+    pub(crate) routing: Routing,
     pub(crate) cx: &'a mut Cx,
 }
 
+/// Which way a finished datagram takes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Routing {
+    /// The current path to its receiver.
+    Current,
+    /// The same, and that path to this member is [tested](Paths::watch).
+    Watched(Slot),
+    Direct,
+    Tunnel(Slot),
+}
+
 impl Packer<'_> {
+    /// Writes one leg of a path.
+    #[inline(never)]
+    pub(crate) fn write_leg(
+        &mut self,
+        to: &Profile,
+        over_stream: bool,
+        message: &[u8],
+        buf: &mut Vec<u8>,
+    ) -> Option<SocketAddr> {
+        self.routing = if over_stream {
+            Routing::Tunnel(self.members.table().find((&to.name).into())?)
+        } else {
+            Routing::Direct
+        };
+        // Nothing is piggybacked, and unlike a lone packet it keeps to the packet budget.
+        let to = Dest {
+            piggyback: false,
+            ..self.cx.dest(to)
+        };
+        self.packet(to, buf, Message::Path(message))
+    }
+
+    /// Has the path of the next datagram tested, if it goes to a member.
+    pub(crate) fn watching(&mut self, peer: Option<Slot>) -> &mut Self {
+        self.routing = peer.map_or(Routing::Current, Routing::Watched);
+        self
+    }
+
+    /// Returns `true` if a finished datagram has taken a detour instead of the direct path.
+    #[inline(always)]
+    fn divert(&mut self, to: Dest, datagram: &[u8]) -> bool {
+        match self.routing {
+            Routing::Current => {}
+            Routing::Watched(peer) => self.paths.watch(peer, datagram, self.members, self.cx),
+            Routing::Direct => return false,
+            Routing::Tunnel(peer) => {
+                if let Some(peer) = self.members.get(peer) {
+                    self.transport
+                        .send_tunnelled(&peer.profile, datagram, self.cx);
+                }
+                return true;
+            }
+        }
+        self.paths.has_detours() && self.paths.divert(to, datagram, self.members, self.cx)
+    }
+
     /// Writes a ping, with the suspicion if its target is a suspect. Like the other `write_`
     /// methods, it returns the destination.
     pub(crate) fn write_ping(
@@ -283,6 +343,10 @@ impl Packer<'_> {
         }
         if seals {
             self.transport.envelope.seal_packet(buf, start, to);
+        }
+        if self.divert(to, &buf[begin..]) {
+            buf.truncate(begin);
+            return None;
         }
         let len = (buf.len() - begin) as u64;
         self.cx.counters.datagrams_sent += 1;

@@ -8,16 +8,21 @@
 //! - `awareness`: local health
 //! - `contested`: members that may have moved, and are probed out of turn
 //! - `overdue`: the wait before a large cluster is notified of a suspicion
+//! - `stalls`: how a node that stalls often forgoes that wait
+//! - `census`, `outage`: noticing that most of the cluster is out of reach
 //! - `helper`: indirect probes for peers
 //! - `refute`: direct replies to peers that accuse this node
 //! - `lossy`: identifying members that lose packets
 
 mod awareness;
+mod census;
 mod contested;
 mod helper;
 pub(crate) mod lossy;
+mod outage;
 mod overdue;
 mod refute;
+mod stalls;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -29,10 +34,12 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use self::awareness::Awareness;
+use self::census::Census;
 use self::contested::Contested;
 use self::helper::HelperProbe;
 use self::overdue::Overdue;
 use self::refute::Replies;
+use self::stalls::Stalls;
 use crate::action::StreamId;
 use crate::config::Params;
 use crate::context::Cx;
@@ -44,6 +51,7 @@ use crate::membership::Members;
 use crate::membership::accusations::Silent;
 use crate::membership::order::Order;
 use crate::membership::table::record::State;
+use crate::paths::Arrival;
 use crate::rng::{Purpose, Rng};
 use crate::time::Instant;
 
@@ -66,6 +74,10 @@ pub(crate) struct Detector {
     order: Order,
     awareness: Awareness,
     contested: Contested,
+    census: Option<Box<Census>>,
+    pub(crate) stalls: Stalls,
+    /// The earliest start of another census.
+    next_census: Instant,
     /// At most one for each of the last three probes.
     overdue: Vec<Overdue>,
     /// Indirect probes for peers, by local sequence number.
@@ -104,6 +116,13 @@ pub(crate) enum Acked {
     Direct { slot: Slot, sent: Instant },
     /// It answered through a helper. The stream ping can be closed.
     Indirect { stream: Option<StreamId> },
+    /// It answered on a detour. The stream ping can be closed.
+    Detoured {
+        slot: Slot,
+        stream: Option<StreamId>,
+    },
+    /// A ping of the census.
+    Census { slot: Slot },
     /// An indirect probe for a peer.
     Helped,
     /// A probe that has already failed.
@@ -119,6 +138,9 @@ impl Detector {
             order: Order::finished(),
             awareness: Awareness::new(params.awareness_max),
             contested: Contested::default(),
+            census: None,
+            stalls: Stalls::default(),
+            next_census: Instant::ZERO,
             overdue: Vec::new(),
             helping: BTreeMap::new(),
             nacks: VecDeque::new(),
@@ -238,6 +260,13 @@ impl Detector {
         streams.then_some((seq, profile))
     }
 
+    /// Repeats the ping of the probe in flight, if it is for a member to which there is a new path.
+    pub(crate) fn ping_again(&self, slot: Slot, member: &Profile, cx: &mut Cx) {
+        if let Some(probe) = self.probe.as_ref().filter(|probe| probe.slot == slot) {
+            cx.ping(probe.seq, &member.name, cx.dest(member));
+        }
+    }
+
     pub(crate) fn set_stream(&mut self, stream: StreamId) {
         if let Some(probe) = &mut self.probe {
             probe.stream = Some(stream);
@@ -292,6 +321,7 @@ impl Detector {
         let probe = self.take_probe(cx)?;
         let record = members.get(probe.slot)?;
         if probe.stream_acked {
+            self.on_reached(probe.slot);
             let member = record.to_member(cx.params.wires);
             cx.counters.probes_saved_by_stream += 1;
             self.adjust_health(-1, cx);
@@ -307,9 +337,17 @@ impl Detector {
         };
         // A moved member is no evidence of poor local health. Otherwise a node that has missed many
         // moves would slow down just when it has most to probe.
-        match record.is_claimed() {
-            true => self.contested.on_silent_holder(),
-            false => self.adjust_health(blame, cx),
+        if record.is_claimed() {
+            self.contested.on_silent_holder();
+        } else if !self
+            .census
+            .as_ref()
+            .is_some_and(|census| census.is_trusted(cx))
+        {
+            self.adjust_health(blame, cx);
+        }
+        if probe.nacks_expected > 0 && probe.nacks == 0 {
+            self.begin_census(members, cx);
         }
         let refused = probe.refused.len() >= WITNESSES.max(probe.witnesses.into());
         cx.counters.refused_probes += u64::from(refused);
@@ -354,12 +392,20 @@ impl Detector {
     }
 
     #[inline]
-    pub(crate) fn on_ack(&mut self, seq: u32, cx: &mut Cx) -> Acked {
+    pub(crate) fn on_ack(
+        &mut self,
+        seq: u32,
+        arrival: Arrival,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Acked {
         if self.probe.as_ref().is_none_or(|probe| probe.seq != seq) {
             return if self.forward_ack(seq, cx) {
                 Acked::Helped
             } else if self.on_late_ack(seq, cx) {
                 Acked::Late
+            } else if let Some(slot) = self.on_census_ack(seq) {
+                Acked::Census { slot }
             } else {
                 Acked::Unknown
             };
@@ -367,8 +413,21 @@ impl Detector {
         let Some(probe) = self.take_probe(cx) else {
             return Acked::Unknown;
         };
-        if probe.indirect {
+        self.on_reached(probe.slot);
+        if arrival.is_streamed
+            && let Some(record) = members.get(probe.slot)
+        {
+            let member = record.to_member(cx.params.wires);
+            cx.counters.probes_saved_by_stream += 1;
+            cx.event(Event::DatagramsLost { member });
+        } else if arrival.is_relayed || probe.indirect {
             cx.counters.probes_saved_by_helpers += 1;
+        }
+        if arrival.is_relayed || arrival.is_streamed {
+            let Probe { slot, stream, .. } = probe;
+            return Acked::Detoured { slot, stream };
+        }
+        if probe.indirect {
             let stream = probe.stream;
             return Acked::Indirect { stream };
         }
@@ -471,9 +530,12 @@ mod tests {
             let Some(Output::Ping { seq, .. }) = cx.outbox.pop() else {
                 panic!("it pings");
             };
-            assert!(matches!(detector.on_ack(seq + 1, &mut cx), Acked::Unknown));
+            assert!(matches!(
+                detector.on_ack(seq + 1, Arrival::default(), &members, &mut cx),
+                Acked::Unknown
+            ));
             if answers {
-                let acked = detector.on_ack(seq, &mut cx);
+                let acked = detector.on_ack(seq, Arrival::default(), &members, &mut cx);
                 assert!(matches!(acked, Acked::Direct { slot: 1, .. }));
             } else {
                 cx.now = cx.timers.at(Timer::ProbeTimeout);

@@ -106,6 +106,14 @@ impl Detector {
         self.overdue.retain(|it| it.slot != slot);
     }
 
+    /// Returns `true` if all overdue members are known, and a timer will ping them.
+    pub(crate) fn is_consistent(&self, members: &Members, cx: &Cx) -> bool {
+        self.overdue.iter().all(|overdue| {
+            let is_watched = !cx.is_running() || cx.timers.at(Timer::Overdue) <= overdue.next;
+            is_watched && members.get(overdue.slot).is_some()
+        })
+    }
+
     fn watch_overdue(&self, cx: &mut Cx) {
         let first = self.overdue.iter().map(|it| it.next).min();
         cx.timers.set_first(Timer::Overdue, first);

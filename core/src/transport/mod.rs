@@ -4,6 +4,7 @@
 //! - `receive`: accepting and counting datagrams
 //! - `writer`: filling packets
 //! - `streams`, `exchange`: the open streams, and the life cycle of each
+//! - `tunnels`: streams that carry datagrams
 //! - `frame`: writing messages to streams
 
 pub(crate) mod envelope;
@@ -11,6 +12,7 @@ pub(crate) mod exchange;
 pub(crate) mod frame;
 mod receive;
 pub(crate) mod streams;
+mod tunnels;
 pub(crate) mod writer;
 
 use alloc::vec::Vec;
@@ -19,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use self::envelope::Envelope;
 use self::streams::Streams;
+use self::tunnels::Tunnels;
 use crate::rng::Rng;
 use crate::wire::label::Label;
 use crate::wire::memberlist::{Compressor, Unpacker};
@@ -32,6 +35,7 @@ pub(crate) struct Transport {
     #[serde(skip)]
     pub(crate) scratch: Vec<u8>,
     pub(crate) streams: Streams,
+    tunnels: Tunnels,
     /// Decompresses packets in memberlist's format.
     #[serde(skip, default = "Unpacker::new")]
     pub(crate) unpacker: Unpacker,
@@ -45,6 +49,7 @@ impl Transport {
             envelope: Envelope::new(label, nonces),
             scratch: Vec::new(),
             streams: Streams::default(),
+            tunnels: Tunnels::new(),
             unpacker: Unpacker::new(),
             compressor: Compressor::new(),
         }

@@ -30,6 +30,9 @@ const REDIAL_CONNECT_PROBES: u32 = 3;
 /// The sequence number in the ping of [`Role::Identify`].
 pub(crate) const IDENTIFY_SEQ: u32 = 0;
 
+/// The sequence number of a ping that only tests whether a suspect refuses connections.
+const REFUSAL_SEQ: u32 = u32::MAX;
+
 /// The open streams, by id.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Streams {
@@ -141,6 +144,12 @@ impl Streams {
         self.dialled_syncs == 1
     }
 
+    /// Allocates the id of a stream that is not kept here.
+    pub(super) const fn take_id(&mut self) -> StreamId {
+        self.next += 1;
+        StreamId(self.next - 1)
+    }
+
     /// Opens an outbound stream.
     pub(crate) fn dial(&mut self, role: Role, to: SocketAddr, cx: &mut Cx) -> StreamId {
         if matches!(role, Role::Sync { .. }) {
@@ -173,6 +182,16 @@ impl Streams {
         let target = member.name.clone();
         let wire = cx.wire_to(member);
         self.dial(Role::Ping { seq, target, wire }, member.addr, cx)
+    }
+
+    /// Dials a suspect to see whether it refuses, unless such a dial is in flight.
+    pub(crate) fn test_refusal(&mut self, member: &Profile, cx: &mut Cx) {
+        let role = Role::Ping {
+            seq: REFUSAL_SEQ,
+            target: member.name.clone(),
+            wire: cx.wire_to(member),
+        };
+        self.redial(role, member.addr, cx);
     }
 
     /// Requests missing key-value state.

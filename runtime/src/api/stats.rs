@@ -1,7 +1,7 @@
 //! Statistics of a running node.
 
 use crate::files::{SnapshotStatus, StoreStatus};
-use serf_core::{Counters, Dissemination, LamportTime, QueueReport};
+use serf_core::{Counters, Dissemination, LamportTime, QueueReport, Reachability};
 
 /// A snapshot of a node's statistics, returned by [`Handle::stats`](crate::Handle::stats).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub struct Stats {
     pub left: usize,
     /// How the node spreads membership updates.
     pub dissemination: Dissemination,
+    /// Whether the node seems cut off or in a minority, and which peers it reaches only by a detour.
+    pub reachability: Reachability,
     /// The state of the broadcast queues.
     pub queues: QueueReport,
     /// The Lamport time of the next join or leave.

@@ -175,6 +175,7 @@ impl Dispatcher {
             failed,
             left,
             dissemination: node.dissemination(),
+            reachability: node.reachability(),
             queues: node.queues(),
             member_time: node.member_time(),
             event_time: node.event_time(),

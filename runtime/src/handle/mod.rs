@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use async_channel::Sender;
-use serf_core::{Instant, Name, Node, Outcome};
+use serf_core::{Instant, Name, Node, Outcome, Reachability};
 
 pub use self::join::Joined;
 pub use self::keys::ReloadError;
@@ -93,6 +93,15 @@ impl Handle {
     /// Fails if the node has stopped.
     pub async fn stats(&self) -> Result<Stats, Stopped> {
         self.invoke(Kind::Stats).await
+    }
+
+    /// Returns whether the node seems cut off or in a minority, and which peers it reaches only through a
+    /// relay or over a stream. It takes time linear in the number of members.
+    ///
+    /// # Errors
+    /// Fails if the node has stopped.
+    pub async fn reachability(&self) -> Result<Reachability, Stopped> {
+        Ok(self.stats().await?.reachability)
     }
 
     /// Stops the node without leaving, so peers see it fail. Its sockets are closed when this

@@ -228,3 +228,53 @@ fn only_an_audit_cuts_off_a_zone_that_the_scenario_does_not_name() {
     assert!(most_failures_in_the_last_phase(true) >= 40);
     assert!(most_failures_in_the_last_phase(false) <= 1);
 }
+
+/// Returns how many nodes other than `except` mark a member as failed during a scenario.
+fn nodes_with_a_failure(text: &str, except: usize) -> usize {
+    let trial = Trial::parse(text).unwrap();
+    let (_, world) = trial.run_observed(0, Vec::new(), &mut |_| true);
+    let others = world.nodes().filter(|(index, _)| *index != except);
+    others
+        .filter(|(_, node)| node.counters().burials > 0)
+        .count()
+}
+
+#[test]
+fn a_short_timeout_of_one_node_shortens_no_other_tolerance() {
+    for (nodes, hasty) in [(60, ROOT), (20, 15)] {
+        let next = hasty + 1;
+        let failures = |fault: &str| {
+            let text = format!(
+                "lasts = '50s'
+                cluster = {{ nodes = {nodes}, joined = true }}
+                variant = [
+                    {{ nodes = '0..{hasty}', detection_time = '60s' }},
+                    {{ nodes = '{next}..', detection_time = '60s' }},
+                ]
+                fault = [{{ at = '2s', {fault} }}]"
+            );
+            nodes_with_a_failure(&text, hasty)
+        };
+        assert_eq!(failures("for = '45s', pause.nodes = 7"), 0, "{nodes} nodes");
+        assert_eq!(
+            failures("crash.nodes = 7"),
+            nodes - 2,
+            "a refusal still counts"
+        );
+    }
+}
+
+#[test]
+fn a_member_that_stalls_all_the_time_is_suspected() -> Result<(), Failure> {
+    let mut world = World::builder(1).nodes(40).joined().build();
+    for _ in 0..20 {
+        world.pause(7);
+        world.run_for(Duration::from_millis(2_200))?;
+        world.resume(7);
+        world.run_for(Duration::from_millis(1_500))?;
+    }
+    let observer = world.node(0).unwrap().counters();
+    assert!(observer.suspicions >= 4, "{}", observer.suspicions);
+    assert_eq!(observer.burials, 0);
+    Ok(())
+}

@@ -3,12 +3,14 @@
 //! - `set`: the suspicions that this node times
 //! - `verify`: the pings that precede a failure
 //! - `verdicts`: the same for a suspicion that another node has timed
+//! - `tolerance`: the earliest failure that this node accepts from a peer
 //! - `pings`: the limit on those pings
 //! - `accuser`: references to accusers
 
 pub(crate) mod accuser;
 pub(crate) mod pings;
 pub(crate) mod set;
+mod tolerance;
 pub(crate) mod verdicts;
 pub(crate) mod verify;
 

@@ -19,6 +19,8 @@ pub(crate) struct Pings {
     /// Oldest first.
     sent: VecDeque<SentPing>,
     last_ack: Option<Instant>,
+    /// The suspects that have recently refused a connection from this node, and when.
+    pub(super) refusals: VecDeque<(Slot, Instant)>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -18,7 +18,6 @@ use super::round_time;
 use crate::context::Cx;
 use crate::event::Cause;
 use crate::member::{Name, Slot};
-use crate::membership::scaling::{Scale, suspicion_timeouts};
 use crate::membership::table::record::State;
 use crate::membership::{Change, Members};
 use crate::time::Instant;
@@ -135,8 +134,7 @@ impl Members {
         }
         self.table.warm_cache(verdicts.len());
         let accuser = self.unknown_names.accuser((&round.by).into(), &self.table);
-        let (shortest, _) = suspicion_timeouts(&cx.params, Scale::of(self.table.live()));
-        let regular_age = shortest / 2;
+        let regular_age = self.regular_age(cx);
         // In an outage, no failure is isolated.
         if !self.has_few_suspects() {
             verdicts.retain(|it| self.table.age(it.slot, cx.now) >= regular_age);

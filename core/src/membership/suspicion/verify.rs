@@ -111,7 +111,11 @@ impl Members {
             }
             Stage::PingedAgain { isolated } => {
                 let isolated = isolated && self.is_isolated(slot, cx);
-                if expired || (isolated && suspicion.is_reported_dead()) {
+                if expired
+                    || (isolated
+                        && suspicion.is_reported_dead()
+                        && self.is_beyond_tolerance(slot, cx))
+                {
                     return None;
                 }
                 let last_round = suspicion.last_round(&cx.params);
@@ -183,7 +187,9 @@ impl Members {
 
     /// Whether a suspect may fail before its minimum timeout.
     pub(super) fn may_fail_early(&self, slot: Slot, cx: &Cx) -> bool {
-        !cx.params.refusal_timeout.is_zero() && self.is_isolated(slot, cx)
+        !cx.params.refusal_timeout.is_zero()
+            && self.is_isolated(slot, cx)
+            && self.is_beyond_tolerance(slot, cx)
     }
 
     fn ping(&mut self, suspect: Slot, suspicion: &Suspicion, cx: &mut Cx) {
@@ -212,7 +218,7 @@ impl Members {
     pub(crate) fn report_dead(&mut self, slot: Slot, cx: &mut Cx) -> bool {
         let verified = self.suspicions.update(slot, |it| it.report_dead(cx.now));
         self.watch_suspicions(cx);
-        verified == Some(true)
+        verified == Some(true) && self.is_beyond_tolerance(slot, cx)
     }
 
     /// Returns the state to send in a push/pull. A suspect that is reported dead is sent as dead:

@@ -16,7 +16,7 @@ impl Cluster {
         cluster
     }
 
-    fn join_through(&mut self, seed: usize, nodes: core::ops::Range<usize>) {
+    fn join_through(&mut self, seed: usize, nodes: Range<usize>) {
         for n in nodes {
             let now = self.now;
             let begun = self.nodes[n].join(&[addr(seed)], now);

@@ -232,6 +232,11 @@ fn a_node_that_reaches_no_root_gossips() {
     let roots = roots(&cluster);
     let (member, deaf) = (roots[50], &roots[..32]);
     cluster.deaf.extend(deaf.iter().map(|root| (member, *root)));
+    let without_relays = Config {
+        indirect_checks: 0,
+        ..Config::lan()
+    };
+    cluster.nodes[member].cx.params = Params::new(without_relays).unwrap();
     let rounds = cluster.nodes[member].counters().gossip_rounds;
     stop_probes(&mut cluster);
     assert_eq!(refute(&mut cluster, member, 5 * SECOND), NODES);

@@ -11,7 +11,7 @@ use crate::{CommandError, QueryParams, Wires};
 const MILLI: Duration = Duration::from_millis(1);
 
 impl Cluster {
-    fn send_numbered(&mut self, from: usize, numbers: core::ops::Range<usize>) {
+    fn send_numbered(&mut self, from: usize, numbers: Range<usize>) {
         numbers.for_each(|n| self.send(from, &n.to_string()));
     }
 

@@ -21,8 +21,10 @@ mod keys;
 mod large_events;
 mod lifeguard;
 mod merging;
+mod minorities;
 mod mixed;
 mod moves;
+mod paths;
 mod queries;
 mod reconnects;
 mod recovery;
@@ -37,6 +39,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
+use core::ops::Range;
 use core::time::Duration;
 
 use crate::message::{Alive, Message};
@@ -89,10 +92,14 @@ struct Cluster {
     sent: u64,
     /// Directed pairs whose datagrams are lost.
     deaf: BTreeSet<(usize, usize)>,
+    /// Whether those pairs may use tunnels. Most tests want their datagrams lost on that path too.
+    passes_tunnels: bool,
     /// A node whose datagrams take two seconds longer.
     lagging: Option<usize>,
     /// Directed pairs whose connections are refused.
     refusing: BTreeSet<(usize, usize)>,
+    /// Directed pairs whose connection attempts are lost.
+    filtered: BTreeSet<(usize, usize)>,
     /// Nodes that are down. They refuse connections.
     down: BTreeSet<usize>,
     /// The other end of each stream.
@@ -168,8 +175,10 @@ impl Cluster {
             queue: BTreeMap::new(),
             sent: 0,
             deaf: BTreeSet::new(),
+            passes_tunnels: false,
             lagging: None,
             refusing: BTreeSet::new(),
+            filtered: BTreeSet::new(),
             down: BTreeSet::new(),
             peers: BTreeMap::new(),
             events: Vec::new(),
@@ -205,6 +214,21 @@ impl Cluster {
         cluster.events.clear();
         cluster.outcomes.clear();
         cluster
+    }
+
+    /// Drops datagrams and connection attempts between two groups, in both directions.
+    fn sever(&mut self, one: Range<usize>, other: Range<usize>) {
+        for from in one {
+            for to in other.clone() {
+                self.deaf.extend([(from, to), (to, from)]);
+                self.filtered.extend([(from, to), (to, from)]);
+            }
+        }
+    }
+
+    fn mend(&mut self) {
+        self.deaf.clear();
+        self.filtered.clear();
     }
 
     fn run(&mut self, time: Duration) {
@@ -319,7 +343,13 @@ impl Cluster {
             }
             Delivery::Dial { from, id, to } => {
                 let to = usize::from(to.ip().last_octet() - 1);
-                if self.absent_hosts_are_silent && to >= self.nodes.len() {
+                if self.absent_hosts_are_silent && to >= self.nodes.len()
+                    || self.filtered.contains(&(from, to))
+                {
+                    return;
+                }
+                let is_deaf = self.deaf.contains(&(from, to)) || self.deaf.contains(&(to, from));
+                if is_deaf && !self.passes_tunnels && self.nodes[from].transport.is_tunnel(id) {
                     return;
                 }
                 let up = to < self.nodes.len() && !self.down.contains(&to);

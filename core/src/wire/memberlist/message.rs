@@ -74,6 +74,7 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
         | Message::HopAck(_)
         | Message::Checksums(_)
         | Message::Recipient(_)
+        | Message::Path(_)
         | Message::Refused(_) => {}
     }
 }

@@ -83,6 +83,7 @@ pub fn write_stream_message(
         | StreamMessage::Call(..)
         | StreamMessage::BatchRequest(_)
         | StreamMessage::Batch(_)
+        | StreamMessage::Tunnel(_)
         | StreamMessage::StateVersions(_)
         | StreamMessage::State(_) => {}
     }

@@ -59,6 +59,8 @@
 //! | 32 | checksums | one for each topic of repair, then the query clock |
 //! | 33 | call | on streams only: as in direct, then 1 and a timeout (request), or 2, the request's id and whether it was handled (reply) |
 //! | 34 | recipient | hash of the receiver's name (u16); precedes gossip that has no ping or ack |
+//! | 35 | path | sender, hash of the receiver (u32), leg, body; see `message/path.rs` |
+//! | 36 | tunnel | on streams only: as in a ping; datagrams follow, see `transport/tunnels.rs` |
 //!
 //! Kinds from 30 on go only to members that advertise the broadcast tree. They supersede kinds 16, 20
 //! to 24 and 27 to 29. `batch/codec.rs` defines the membership updates in a hop.
@@ -199,6 +201,8 @@ mod kind {
     pub(super) const CHECKSUMS: u8 = 32;
     pub(super) const CALL: u8 = 33;
     pub(super) const RECIPIENT: u8 = 34;
+    pub(super) const PATH: u8 = 35;
+    pub(super) const TUNNEL: u8 = 36;
 }
 
 #[inline]

@@ -120,6 +120,10 @@ pub fn append_message(out: &mut Vec<u8>, message: &Message<'_>) {
         Message::Hop(m) => append_rare(out, &(kind::HOP, m)),
         Message::HopAck(m) => append_rare(out, &(kind::HOP_ACK, m)),
         Message::Checksums(m) => append_rare(out, &(kind::CHECKSUMS, m)),
+        Message::Path(encoded) => {
+            out.push(kind::PATH);
+            out.extend_from_slice(encoded);
+        }
         Message::Recipient(id) => append_rare(out, &(kind::RECIPIENT, id.to_le_bytes())),
     }
 }
@@ -245,6 +249,7 @@ fn read_other(message: &[u8]) -> Result<Message<'_>, MessageError> {
         kind::HOP => take(fields).map(|(m, _)| Message::Hop(m)),
         kind::HOP_ACK => take(fields).map(|(m, _)| Message::HopAck(m)),
         kind::RECIPIENT => take(fields).map(|(id, _)| Message::Recipient(u16::from_le_bytes(id))),
+        kind::PATH => Some(Message::Path(fields)),
         kind::CHECKSUMS => take(fields).map(|(m, _)| Message::Checksums(m)),
         _ => return read_serf(kind, fields).map(Message::Serf),
     }

@@ -71,6 +71,7 @@ pub fn read_stream_message(received: &[u8]) -> Result<StreamMessage<'_>, StreamE
     match kind {
         kind::PING => take(fields).map(|(m, _)| StreamMessage::Ping(m)),
         kind::ACK => take(fields).map(|(m, _)| StreamMessage::Ack(m)),
+        kind::TUNNEL => take(fields).map(|(m, _)| StreamMessage::Tunnel(m)),
         kind::SYNC => read_sync(fields).map(StreamMessage::Sync),
         kind::REFUSAL => take(fields).map(|(text, _)| StreamMessage::Refusal(text)),
         kind::DIRECT => take(fields).map(|(m, _)| StreamMessage::Direct(m)),
@@ -94,6 +95,7 @@ pub fn write_stream_message(buf: &mut Vec<u8>, message: &StreamMessage<'_>) -> u
     let start = begin_frame(buf);
     match message {
         StreamMessage::Ping(m) => append(buf, &(kind::PING, m)),
+        StreamMessage::Tunnel(m) => append(buf, &(kind::TUNNEL, m)),
         StreamMessage::Ack(m) => append(buf, &(kind::ACK, m)),
         StreamMessage::Sync(m) => {
             let header = SyncHeader {

@@ -31,12 +31,12 @@ const MESSAGE_STREAMS: usize = 16;
 
 /// Counters that stay constant in any steady cluster.
 const DETECTOR: &str = "failed_probes probes_saved_by_helpers probes_saved_by_stream suspicions \
-                        refutations dropped_coordinates dropped_stale_acks verification_pings";
+                        refutations dropped_coordinates dropped_stale_acks verification_pings \
+                        detoured_datagrams census_pings";
 /// Counters that stay constant if all nodes use the tree.
 const TREE: &str = "events_missed link_drops failed_messages reminders";
 /// Counters that stay constant if the links are also short.
-const SHORT_LINKS: &str =
-    "link_retransmits relays_bypassed messages_resent duplicate_messages duplicate_queries";
+const SHORT_LINKS: &str = "link_retransmits relays_bypassed messages_resent duplicate_messages duplicate_queries path_searches";
 /// Counters that stay constant without work.
 const IDLE: &str = "gossip_rounds differences repair_bytes_sent";
 

@@ -1,0 +1,123 @@
+//! Reaches a peer through another member, or over a stream, when datagrams do not get there directly.
+//!
+//! Paths lie below everything that sends datagrams, so probes, links and gossip need not know about them.
+//! Only the exceptions are stored: in a healthy cluster this part is empty and sends nothing.
+//!
+//! - `routes`: the peers that have a detour, and their return to the direct path
+//! - `search`: finding a path when a peer does not answer
+//! - `caution`: holding searches back on a network that is only slow or lossy
+//! - `send`: putting datagrams and path messages on a route
+//! - `receive`: answering challenges, and relaying for peers
+
+mod caution;
+mod receive;
+mod routes;
+mod search;
+mod send;
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use self::caution::Caution;
+pub(crate) use self::receive::Received;
+use self::routes::Routes;
+use self::search::Search;
+use crate::context::Cx;
+use crate::member::release::{self, Release};
+use crate::member::{Profile, Slot};
+use crate::membership::Members;
+use crate::message::Endpoint;
+use crate::reachability::Detour;
+use crate::time::Instant;
+
+/// The first release that understands path messages.
+const PATHS_SINCE: Release = [0, 1, 5];
+
+/// A way to a peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum Route {
+    Direct,
+    /// Through this member. Either leg may be a stream.
+    Relay(Slot),
+    Stream,
+}
+
+/// How a datagram has reached this node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Arrival {
+    pub(crate) is_relayed: bool,
+    /// Whether any leg was a stream.
+    pub(crate) is_streamed: bool,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Paths {
+    routes: Routes,
+    /// How the datagram that is being read has arrived.
+    #[serde(skip)]
+    pub(crate) arrival: Arrival,
+    searches: BTreeMap<SocketAddr, Search>,
+    caution: Caution,
+    /// The members to try first as relays, the most promising at the front.
+    relays: Vec<Slot>,
+    /// When the traffic that this node has relayed would have ended at the permitted rate.
+    relaying_until: Instant,
+}
+
+impl Paths {
+    /// Returns `true` if any peer has a detour.
+    #[inline]
+    pub(crate) fn has_detours(&self) -> bool {
+        !self.routes.is_empty()
+    }
+
+    /// Returns `true` if a detour has lasted. A silent peer is then more likely out of reach than slow, so
+    /// searches begin sooner.
+    pub(crate) const fn is_partitioned(&self) -> bool {
+        self.routes.has_lasting()
+    }
+
+    pub(crate) fn is_relayed(&self, peer: SocketAddr) -> bool {
+        matches!(self.routes.get(peer), Route::Relay(_))
+    }
+
+    /// Returns the lasting detours to live members, sorted by name.
+    pub(crate) fn detours(&self, members: &Members, cx: &Cx) -> Vec<Detour> {
+        self.routes.describe(members, cx)
+    }
+
+    /// Handles [`Timer::Path`](crate::context::timers::Timer::Path).
+    pub(crate) fn on_timer(&mut self, members: &Members, cx: &mut Cx) {
+        self.advance_searches(members, cx);
+        if let Some(peer) = self.routes.on_timer(cx) {
+            self.challenge(peer, Route::Direct, members, cx);
+        }
+    }
+
+    /// Drops the paths to and through a member that is gone.
+    pub(crate) fn forget(&mut self, slot: Slot, addr: SocketAddr) {
+        self.searches.remove(&addr);
+        self.relays.retain(|relay| *relay != slot);
+        self.routes.forget(slot);
+    }
+}
+
+fn endpoint(member: &Profile) -> Endpoint<'_> {
+    Endpoint {
+        name: (&member.name).into(),
+        hash: member.view_share as u32,
+    }
+}
+
+/// Returns `false` if a peer is known not to understand path messages.
+///
+/// A path is used only after both the relay and the peer have answered on it, so no capability is advertised.
+/// Version 0.1.3 announces no number, and skips the challenges that it gets.
+fn may_support_paths(peer: &Profile, cx: &Cx) -> bool {
+    cx.batches
+        && peer.batches
+        && release::advertised(peer.meta()).is_none_or(|release| release >= PATHS_SINCE)
+}

@@ -1,0 +1,172 @@
+//! Answers challenges, relays for peers, and unwraps what a relay has delivered.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use super::{Arrival, Paths, Route, endpoint, may_support_paths};
+use crate::context::Cx;
+use crate::member::{Profile, Slot};
+use crate::membership::Members;
+use crate::membership::table::record::{Record, State};
+use crate::message::{Endpoint, Fragment, Leg, PathBody, PathMessage};
+
+/// What relaying counts for. A node relays at most 10,000 datagrams or 4 MB per second.
+const TIME_PER_DATAGRAM: Duration = Duration::from_micros(100);
+const TIME_PER_BYTE: Duration = Duration::from_nanos(250);
+
+/// How far a burst may run ahead of that rate.
+const BURST: Duration = Duration::from_millis(200);
+
+/// What a path message leaves for other parts to do.
+#[derive(Debug)]
+pub(crate) enum Received<'a> {
+    /// A search has found a new path to this peer. What it has not acknowledged can be sent again.
+    Path(Slot),
+    /// A datagram from the member at this address.
+    Datagram(SocketAddr, Arrival, &'a [u8]),
+    /// A piece of one.
+    Fragment(SocketAddr, Arrival, Fragment<'a>),
+}
+
+impl Paths {
+    /// Handles an encoded path message.
+    pub(crate) fn on_message<'a>(
+        &mut self,
+        bytes: &'a [u8],
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Option<Received<'a>> {
+        // A relayed datagram never holds a path message, which bounds the nesting.
+        let Some(message) = PathMessage::decode(bytes).filter(|_| !self.arrival.is_relayed) else {
+            cx.counters.dropped_malformed += 1;
+            return None;
+        };
+        if message.recipient != endpoint(&members.own(cx).profile).hash {
+            cx.counters.dropped_misdirected += 1;
+            return None;
+        }
+        let (sender_slot, sender) = member(message.sender, members, cx)?;
+        let mut arrival = Arrival {
+            is_relayed: true,
+            ..self.arrival
+        };
+        let ((peer, record), route) = match message.leg {
+            Leg::Only if arrival.is_streamed => ((sender_slot, sender), Route::Stream),
+            Leg::Only => ((sender_slot, sender), Route::Direct),
+            Leg::First { target } => {
+                let (_, target) = member(target, members, cx)?;
+                if self.admit_forward(bytes.len(), cx) {
+                    self.forward(sender, target, message.body, members, cx);
+                }
+                return None;
+            }
+            Leg::Second { source, streamed } => {
+                arrival.is_streamed |= streamed;
+                (member(source, members, cx)?, Route::Relay(sender_slot))
+            }
+        };
+        let addr = record.profile.addr;
+        let received = match (message.body, route) {
+            (PathBody::Challenge, _) => {
+                self.send(peer, route, PathBody::Response, members, cx);
+                if route == Route::Direct && self.routes.take_early_test(addr, cx) {
+                    self.challenge(peer, route, members, cx);
+                }
+                return None;
+            }
+            (PathBody::Response, _) => {
+                let is_new = self.on_response(peer, addr, route, members, cx);
+                return is_new.then_some(Received::Path(peer));
+            }
+            (PathBody::Hint { target, relay }, _) => {
+                self.on_hint(target, members.table().find(relay)?, members, cx);
+                return None;
+            }
+            (_, Route::Direct | Route::Stream) => {
+                cx.counters.dropped_malformed += 1;
+                return None;
+            }
+            (PathBody::Datagram(datagram), _) => Received::Datagram(addr, arrival, datagram),
+            (PathBody::Fragment(fragment), _) => Received::Fragment(addr, arrival, fragment),
+        };
+        self.routes.follow(addr, peer, route, cx);
+        Some(received)
+    }
+
+    /// Records that datagrams have come over a stream. Returns the address of their sender, or `None` if that
+    /// is not a member.
+    pub(crate) fn on_tunnelled(
+        &mut self,
+        sender: &Profile,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> Option<SocketAddr> {
+        let (slot, record) = member(endpoint(sender), members, cx)?;
+        let addr = record.profile.addr;
+        // During a search the response decides, so that the new path is reported.
+        if !self.searches.contains_key(&addr) {
+            self.routes.follow(addr, slot, Route::Stream, cx);
+        }
+        Some(addr)
+    }
+
+    /// Applies the limit on relaying. Half of the outbox stays free for this node's own traffic.
+    fn admit_forward(&mut self, bytes: usize, cx: &mut Cx) -> bool {
+        if self.relaying_until > cx.now + BURST || cx.outbox.is_half_full() {
+            cx.counters.refused_forwards += 1;
+            return false;
+        }
+        let cost = TIME_PER_DATAGRAM.max(TIME_PER_BYTE * bytes as u32);
+        self.relaying_until = self.relaying_until.max(cx.now) + cost;
+        true
+    }
+
+    fn forward(
+        &self,
+        source: &Record,
+        target: &Record,
+        body: PathBody<'_>,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        let leg = Leg::Second {
+            source: endpoint(&source.profile),
+            streamed: self.arrival.is_streamed,
+        };
+        self.send_leg(&target.profile, leg, body, members, cx);
+        match body {
+            PathBody::Datagram(_) | PathBody::Fragment(_) => cx.counters.forwarded_datagrams += 1,
+            PathBody::Challenge if !self.arrival.is_streamed => {
+                let relay = self.routes.relays_near(target.profile.addr).next();
+                if let Some(relay) = relay.and_then(|relay| members.get(relay)) {
+                    let hint = PathBody::Hint {
+                        target: target.profile.id as u32,
+                        relay: (&relay.profile.name).into(),
+                    };
+                    self.send_leg(&source.profile, Leg::Only, hint, members, cx);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Returns a peer that may be on a path. Banned and refused nodes are not in the table. A failed member may be
+/// on one, because that is how it refutes.
+fn member<'a>(
+    wanted: Endpoint<'_>,
+    members: &'a Members,
+    cx: &mut Cx,
+) -> Option<(Slot, &'a Record)> {
+    let found = members
+        .table()
+        .find(wanted.name)
+        .filter(|slot| *slot != cx.me)
+        .and_then(|slot| Some((slot, members.get(slot)?)))
+        .filter(|(_, record)| endpoint(&record.profile) == wanted)
+        .filter(|(_, record)| {
+            record.state() != State::Left && may_support_paths(&record.profile, cx)
+        });
+    cx.counters.dropped_unknown_member += u64::from(found.is_none());
+    found
+}

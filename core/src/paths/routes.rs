@@ -1,0 +1,251 @@
+//! The peers that have a detour, and the schedule on which their direct paths are tried again.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use super::Route;
+use crate::context::Cx;
+use crate::context::timers::Timer;
+use crate::member::Slot;
+use crate::membership::Members;
+use crate::reachability::{Detour, PeerPath};
+use crate::time::Instant;
+
+/// Detours at once. One that is evicted is found again when it is needed.
+const MAX_DETOURS: usize = 1024;
+
+/// Probe intervals after which a detour is dropped if nothing has arrived on it.
+const IDLE_PROBES: u32 = 120;
+
+/// The tests of a new detour's direct path that follow each other quickly. It may only have lost packets.
+const QUICK_TESTS: u8 = 3;
+
+/// Probe intervals between the later tests of one direct path, at least.
+const TEST_PROBES: u32 = 3;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Routes {
+    detours: BTreeMap<SocketAddr, Entry>,
+    /// The peers whose direct path has just returned, and until when their detoured datagrams count as stale.
+    restored: BTreeMap<SocketAddr, Instant>,
+    has_lasting: bool,
+    next_turn: Instant,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Entry {
+    peer: Slot,
+    route: Route,
+    since: Instant,
+    /// When something last arrived on the detour.
+    heard: Instant,
+    /// When the direct path was last tested, and how often, up to [`QUICK_TESTS`].
+    tested: Instant,
+    tests: u8,
+}
+
+impl Entry {
+    fn is_lasting(&self, cx: &Cx) -> bool {
+        cx.now.since(self.since) >= cx.params.probe_interval
+    }
+
+    fn is_test_overdue(&self, cx: &Cx) -> bool {
+        cx.now.since(self.tested) >= cx.params.probe_interval * TEST_PROBES
+    }
+
+    /// Limits the tests that peers can cause.
+    fn was_just_tested(&self, cx: &Cx) -> bool {
+        self.tests > 0 && cx.now.since(self.tested) < cx.params.probe_timeout
+    }
+
+    fn begin_test(&mut self, cx: &Cx) -> Slot {
+        self.tested = cx.now;
+        self.tests = QUICK_TESTS.min(self.tests + 1);
+        self.peer
+    }
+}
+
+/// How to send one datagram to a peer that has a detour.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Usage {
+    pub(super) peer: Slot,
+    pub(super) route: Route,
+    /// Whether the detour has worked within the last probe timeout.
+    pub(super) is_fresh: bool,
+    /// Whether the direct path is due for a test.
+    pub(super) needs_test: bool,
+}
+
+impl Routes {
+    #[inline]
+    pub(super) fn is_empty(&self) -> bool {
+        self.detours.is_empty()
+    }
+
+    pub(super) const fn has_lasting(&self) -> bool {
+        self.has_lasting
+    }
+
+    pub(super) fn get(&self, addr: SocketAddr) -> Route {
+        self.detours
+            .get(&addr)
+            .map_or(Route::Direct, |entry| entry.route)
+    }
+
+    /// Records that something has arrived on a detour, which becomes the route to its peer.
+    pub(super) fn insert(&mut self, addr: SocketAddr, peer: Slot, route: Route, cx: &mut Cx) {
+        if self.detours.len() >= MAX_DETOURS && !self.detours.contains_key(&addr) {
+            let idlest = self.detours.iter().min_by_key(|(_, entry)| entry.heard);
+            if let Some((&idlest, _)) = idlest {
+                self.detours.remove(&idlest);
+            }
+        }
+        let entry = self.detours.entry(addr).or_insert(Entry {
+            peer,
+            route,
+            since: cx.now,
+            heard: cx.now,
+            tested: cx.now,
+            tests: 0,
+        });
+        entry.peer = peer;
+        entry.route = route;
+        entry.heard = cx.now;
+        cx.timers
+            .set_earlier(Timer::Path, self.next_turn.max(cx.now));
+    }
+
+    /// Adopts the detour on which a peer has sent, so that a reply takes the path of its request.
+    pub(super) fn follow(&mut self, addr: SocketAddr, peer: Slot, route: Route, cx: &mut Cx) {
+        // Otherwise the datagrams in flight would keep both ends on the detour for ever.
+        let is_stale = self
+            .restored
+            .get(&addr)
+            .is_some_and(|until| cx.now < *until);
+        // Other detours may lead through that stream.
+        let replaces_stream = self.get(addr) == Route::Stream && route != Route::Stream;
+        if !is_stale && !replaces_stream {
+            self.insert(addr, peer, route, cx);
+        }
+    }
+
+    pub(super) fn remove(&mut self, addr: SocketAddr) {
+        self.detours.remove(&addr);
+    }
+
+    pub(super) fn forget(&mut self, slot: Slot) {
+        if !self.is_empty() {
+            self.detours
+                .retain(|_, entry| entry.peer != slot && entry.route != Route::Relay(slot));
+        }
+    }
+
+    /// Returns a peer to its direct path. Returns two more peers to test, because one repair usually ends
+    /// many detours.
+    pub(super) fn restore(&mut self, addr: SocketAddr, cx: &Cx) -> [Option<Slot>; 2] {
+        if self.detours.remove(&addr).is_none() {
+            return [None; 2];
+        }
+        self.restored.insert(addr, cx.now + cx.params.probe_timeout);
+        core::array::from_fn(|_| {
+            let untested = self
+                .detours
+                .values_mut()
+                .filter(|entry| !entry.was_just_tested(cx));
+            Some(untested.min_by_key(|entry| entry.tested)?.begin_test(cx))
+        })
+    }
+
+    /// Returns `true` if a peer has a detour, and its direct path may be tested out of turn now.
+    pub(super) fn take_early_test(&mut self, addr: SocketAddr, cx: &Cx) -> bool {
+        let entry = self
+            .detours
+            .get_mut(&addr)
+            .filter(|entry| !entry.was_just_tested(cx));
+        entry.map(|entry| entry.begin_test(cx)).is_some()
+    }
+
+    /// Returns how to send a datagram, or `None` if its path is direct.
+    pub(super) fn usage(&mut self, addr: SocketAddr, cx: &Cx) -> Option<Usage> {
+        let entry = self.detours.get_mut(&addr)?;
+        let needs_test = entry.is_test_overdue(cx);
+        if needs_test {
+            entry.begin_test(cx);
+        }
+        Some(Usage {
+            peer: entry.peer,
+            route: entry.route,
+            is_fresh: cx.now.since(entry.heard) < cx.params.probe_timeout,
+            needs_test,
+        })
+    }
+
+    /// Returns the first hops of the two detours nearest to an address, including its own. Neighbouring
+    /// addresses tend to be behind the same fault.
+    pub(super) fn relays_near(&self, addr: SocketAddr) -> impl Iterator<Item = Slot> {
+        let above = self.detours.range(addr..).next();
+        let below = self.detours.range(..addr).next_back();
+        above
+            .into_iter()
+            .chain(below)
+            .map(|(_, entry)| match entry.route {
+                Route::Relay(relay) => relay,
+                Route::Direct | Route::Stream => entry.peer,
+            })
+    }
+
+    pub(super) fn has_stream(&self) -> bool {
+        self.detours
+            .values()
+            .any(|entry| entry.route == Route::Stream)
+    }
+
+    /// Drops idle detours, and returns a peer whose direct path is to be tested. There are two turns per
+    /// probe timeout, however many detours there are.
+    pub(super) fn on_timer(&mut self, cx: &mut Cx) -> Option<Slot> {
+        let mut tested = None;
+        if self.next_turn <= cx.now {
+            self.next_turn = cx.now + cx.params.probe_timeout / 2;
+            let idle = cx.params.probe_interval * IDLE_PROBES;
+            self.detours
+                .retain(|_, entry| cx.now.since(entry.heard) < idle);
+            self.restored.retain(|_, until| cx.now < *until);
+            self.has_lasting = self.detours.values().any(|entry| entry.is_lasting(cx));
+            tested = self
+                .detours
+                .values_mut()
+                .filter(|entry| entry.tests < QUICK_TESTS || entry.is_test_overdue(cx))
+                .min_by_key(|entry| (entry.tests, entry.tested))
+                .map(|entry| entry.begin_test(cx));
+        }
+        if self.has_lasting || !self.detours.is_empty() || !self.restored.is_empty() {
+            cx.timers.set_earlier(Timer::Path, self.next_turn);
+        }
+        tested
+    }
+
+    pub(super) fn describe(&self, members: &Members, cx: &Cx) -> Vec<Detour> {
+        let describe = |entry: &Entry| {
+            let peer = members
+                .get(entry.peer)
+                .filter(|peer| peer.state().is_live())?;
+            let path = match entry.route {
+                Route::Direct => PeerPath::Direct,
+                Route::Relay(relay) => PeerPath::Relay(members.get(relay)?.profile.name.clone()),
+                Route::Stream => PeerPath::Stream,
+            };
+            Some(Detour {
+                member: peer.profile.name.clone(),
+                path,
+                age: cx.now.since(entry.since),
+            })
+        };
+        let lasting = self.detours.values().filter(|entry| entry.is_lasting(cx));
+        let mut detours: Vec<_> = lasting.filter_map(describe).collect();
+        detours.sort_unstable_by(|one, other| one.member.cmp(&other.member));
+        detours
+    }
+}

@@ -1,0 +1,306 @@
+//! Finds a path to a peer that does not answer.
+//!
+//! Each round challenges the peer directly and through a few relays: first those that have worked, then
+//! random ones. The last resort is a stream. The first response decides. A member that is asked to relay
+//! also names the relay that it uses itself, so that a rare bridge becomes known to all within a few rounds.
+
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Paths, Route, may_support_paths};
+use crate::context::Cx;
+use crate::context::timers::Timer;
+use crate::member::Slot;
+use crate::membership::Members;
+use crate::membership::order::Order;
+use crate::membership::table::record::State;
+use crate::time::Instant;
+
+/// The rounds of a search. Each waits twice as long as the one before.
+const ROUNDS: u32 = 5;
+
+/// The searches that get all rounds at once. When many peers are silent, these find any relay that there is.
+const FULL_SEARCHES: usize = 2;
+
+/// The rounds of the others, which only run while a partial partition is known.
+const SHORT_ROUNDS: u32 = 2;
+
+const MAX_SEARCHES: usize = 128;
+
+/// The relays that one search tries, including those from hints.
+const MAX_TRIED: usize = 32;
+
+/// The slots that a round examines for random relays. Most members may be suspects.
+const MAX_DRAWS: usize = 64;
+
+/// The relays that are remembered.
+const KNOWN_RELAYS: usize = 4;
+
+/// The datagrams that a search keeps, to send them again on the path that it finds.
+const MAX_HELD: usize = 4;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Search {
+    peer: Slot,
+    began: Instant,
+    /// The challenges that the direct path still gets before the first round.
+    head_start: u8,
+    /// The rounds so far, and in total.
+    round: u32,
+    rounds: u32,
+    /// When the next round begins, or the search ends.
+    due: Instant,
+    order: Order,
+    tried: Vec<Slot>,
+    held: Vec<Vec<u8>>,
+}
+
+impl Paths {
+    /// Returns `true` if there is no search for a peer, and room for one. Behind a clean split hundreds of
+    /// links time out, and searching for each would be in vain.
+    pub(crate) fn has_room_to_search(&self, peer: SocketAddr) -> bool {
+        let limit = if self.is_partitioned() {
+            MAX_SEARCHES
+        } else {
+            FULL_SEARCHES
+        };
+        self.searches.len() < limit && !self.searches.contains_key(&peer)
+    }
+
+    /// Looks for a path to a peer whose link has timed out.
+    pub(crate) fn on_link_timeout(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
+        let rounds = if self.searches.len() < FULL_SEARCHES {
+            ROUNDS
+        } else {
+            SHORT_ROUNDS
+        };
+        self.begin_search(peer, rounds, Duration::ZERO, members, cx);
+    }
+
+    /// Looks for a path to a peer that has missed a ping. The rate of probes bounds these searches.
+    pub(crate) fn on_probe_timeout(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
+        self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
+    }
+
+    /// Tests the path of a datagram that its sender does not retransmit, and sends it again if there is a
+    /// better one.
+    pub(crate) fn watch(&mut self, peer: Slot, datagram: &[u8], members: &Members, cx: &mut Cx) {
+        let Some(addr) = members.get(peer).map(|record| record.profile.addr) else {
+            return;
+        };
+        let delay = if self.is_partitioned() {
+            round_time(0, cx)
+        } else {
+            cx.params.probe_timeout
+        };
+        if self.has_room_to_search(addr) && self.begin_search(peer, ROUNDS, delay, members, cx) {
+            self.challenge(peer, self.routes.get(addr), members, cx);
+        }
+        if let Some(search) = self.searches.get_mut(&addr)
+            && search.held.len() < MAX_HELD
+        {
+            search.held.push(datagram.to_vec());
+        }
+    }
+
+    /// Returns `false` if no search is possible or worthwhile.
+    fn begin_search(
+        &mut self,
+        peer: Slot,
+        rounds: u32,
+        delay: Duration,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> bool {
+        let Some(record) = members.get(peer) else {
+            return false;
+        };
+        let may_be_running = match record.state() {
+            State::Alive => true,
+            State::Suspect => self.has_detours(),
+            State::Dead | State::Left => false,
+        };
+        if peer == cx.me || !may_be_running || !may_support_paths(&record.profile, cx) {
+            return false;
+        }
+        let key = cx.id() ^ record.profile.id.rotate_left(32) ^ cx.now.as_nanos();
+        let search = Search {
+            peer,
+            began: cx.now,
+            head_start: self.caution.head_start(cx),
+            round: 0,
+            rounds,
+            due: cx.now + delay,
+            order: Order::new(key, members.table().slots()),
+            tried: Vec::new(),
+            held: self
+                .searches
+                .remove(&record.profile.addr)
+                .map_or_else(Vec::new, |earlier| earlier.held),
+        };
+        cx.timers.set_earlier(Timer::Path, search.due);
+        self.searches.insert(record.profile.addr, search);
+        true
+    }
+
+    pub(super) fn advance_searches(&mut self, members: &Members, cx: &mut Cx) {
+        let mut searches = core::mem::take(&mut self.searches);
+        searches.retain(|&addr, search| {
+            if search.due <= cx.now {
+                if search.round == search.rounds {
+                    self.routes.remove(addr);
+                    return false;
+                }
+                self.run_round(addr, search, members, cx);
+            }
+            cx.timers.set_earlier(Timer::Path, search.due);
+            true
+        });
+        self.searches = searches;
+    }
+
+    fn run_round(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
+        self.challenge(search.peer, Route::Direct, members, cx);
+        if search.head_start > 0 {
+            search.head_start -= 1;
+            search.due = cx.now + self.caution.round_trip().max(round_time(0, cx));
+            return;
+        }
+        cx.counters.path_searches += u64::from(search.round == 0);
+
+        let is_on_stream = self.routes.get(addr) == Route::Stream;
+        let stream_round = if self.routes.has_stream() {
+            SHORT_ROUNDS
+        } else {
+            ROUNDS
+        } - 1;
+        if cx.params.stream_ping && (is_on_stream || search.round == stream_round) {
+            self.challenge(search.peer, Route::Stream, members, cx);
+        }
+        // A stream that is only being dialled again should not lose to a relay.
+        if !is_on_stream || search.round >= SHORT_ROUNDS {
+            self.try_relays(addr, search, members, cx);
+        }
+
+        search.due = cx.now + round_time(search.round, cx);
+        search.round += 1;
+        if search.round == search.rounds {
+            // This wait admits slow responses, and is the backoff before the next search.
+            search.due = search.due + cx.params.probe_interval;
+        }
+    }
+
+    fn try_relays(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
+        let before = search.tried.len();
+        let wanted = before + usize::from(cx.params.indirect_checks);
+        for relay in self
+            .routes
+            .relays_near(addr)
+            .chain(self.relays.iter().copied())
+        {
+            if search.tried.len() < wanted {
+                self.try_relay(relay, search, members, cx);
+            }
+        }
+        if search.round == 0 && search.tried.len() > before {
+            return;
+        }
+        for _ in 0..MAX_DRAWS {
+            if search.tried.len() < wanted
+                && let Some(relay) = search.order.next()
+                && members
+                    .get(relay)
+                    .is_some_and(|record| record.state() == State::Alive)
+            {
+                self.try_relay(relay, search, members, cx);
+            }
+        }
+    }
+
+    /// Challenges the peer through a member, unless that has been tried or cannot relay.
+    fn try_relay(&self, relay: Slot, search: &mut Search, members: &Members, cx: &mut Cx) {
+        let is_untried = search.tried.len() < MAX_TRIED && !search.tried.contains(&relay);
+        let is_third = relay != cx.me && relay != search.peer;
+        let can_relay = members.get(relay).is_some_and(|record| {
+            record.state().is_live()
+                && !self.is_relayed(record.profile.addr)
+                && may_support_paths(&record.profile, cx)
+        });
+        if is_untried && is_third && can_relay {
+            search.tried.push(relay);
+            self.challenge(search.peer, Route::Relay(relay), members, cx);
+        }
+    }
+
+    /// Tries a relay that a peer suggests for the member whose name hash ends in `target`.
+    pub(super) fn on_hint(&mut self, target: u32, relay: Slot, members: &Members, cx: &mut Cx) {
+        let mut searches = core::mem::take(&mut self.searches);
+        for search in searches.values_mut() {
+            if members
+                .get(search.peer)
+                .is_some_and(|peer| peer.profile.id as u32 == target)
+            {
+                self.try_relay(relay, search, members, cx);
+            }
+        }
+        self.searches = searches;
+    }
+
+    /// Makes a member the first relay that later searches try.
+    pub(crate) fn prefer_relay(&mut self, relay: Slot) {
+        self.relays.retain(|known| *known != relay);
+        self.relays.truncate(KNOWN_RELAYS - 1);
+        self.relays.insert(0, relay);
+    }
+
+    /// Handles the response to a challenge. Returns `true` if it ends a search with a new path.
+    pub(super) fn on_response(
+        &mut self,
+        peer: Slot,
+        addr: SocketAddr,
+        route: Route,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> bool {
+        let before = self.routes.get(addr);
+        if route == Route::Direct {
+            if before != route {
+                self.caution.on_false_alarm(None, cx);
+            }
+            for other in self.routes.restore(addr, cx).into_iter().flatten() {
+                self.challenge(other, Route::Direct, members, cx);
+            }
+        }
+        let Some(search) = self.searches.remove(&addr) else {
+            return false;
+        };
+        match route {
+            Route::Direct => {
+                // A watched datagram has raised no alarm.
+                if search.held.is_empty() {
+                    self.caution
+                        .on_false_alarm(Some(cx.now.since(search.began)), cx);
+                }
+                return before != route;
+            }
+            Route::Relay(relay) => self.prefer_relay(relay),
+            // The far end of a stream reaches its own site, which saves a stream to each member there.
+            Route::Stream => self.prefer_relay(peer),
+        }
+        self.routes.insert(addr, peer, route, cx);
+        if before != route {
+            for datagram in &search.held {
+                self.send_datagram(peer, route, datagram, members, cx);
+            }
+        }
+        before != route
+    }
+}
+
+/// Returns how long a round waits. All rounds begin within a probe timeout, so a search can save a probe.
+fn round_time(round: u32, cx: &Cx) -> Duration {
+    cx.params.probe_timeout / 20 * (1 << round)
+}

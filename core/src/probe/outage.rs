@@ -1,0 +1,84 @@
+//! When the detector takes a [census](super::census), and what it does with the result.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use super::Detector;
+use super::census::Census;
+use crate::context::Cx;
+use crate::member::{Slot, Status};
+use crate::membership::Members;
+use crate::membership::table::record::{Record, State};
+use crate::reachability::Side;
+
+/// Probe intervals from the start of one census to that of the next, at least.
+const BACKOFF_PROBES: u32 = 5;
+
+impl Detector {
+    /// Begins a census after a probe in which no helper has answered either.
+    pub(super) fn begin_census(&mut self, members: &Members, cx: &mut Cx) {
+        // Without verification, a wrong suspicion is too likely to end in a failure.
+        let is_enabled = cx.batches && cx.params.lifeguard.suspicion;
+        if is_enabled && self.census.is_none() && self.next_census <= cx.now {
+            self.next_census = cx.now + cx.params.probe_interval * BACKOFF_PROBES;
+            self.census = Some(Box::new(Census::begin(self.rng.next_u64(), members, cx)));
+        }
+    }
+
+    /// Handles [`Timer::Census`](crate::context::timers::Timer::Census). Returns the members to suspect.
+    pub(crate) fn advance_census(&mut self, members: &Members, cx: &mut Cx) -> Vec<Slot> {
+        let Some(mut census) = self.census.take().filter(|_| cx.is_running()) else {
+            return Vec::new();
+        };
+        let suspects = census.end_step(cx);
+        if census.is_trusted(cx) {
+            self.adjust_health(-i32::from(self.health()), cx);
+        }
+        if census.begin_step(members, cx) {
+            self.census = Some(census);
+        }
+        suspects
+    }
+
+    /// Returns the member that has answered, if an ack belongs to the census.
+    pub(super) fn on_census_ack(&mut self, seq: u32) -> Option<Slot> {
+        let (slot, goes_on) = self.census.as_mut()?.on_ack(seq)?;
+        if !goes_on {
+            self.census = None;
+        }
+        Some(slot)
+    }
+
+    /// Records that a member has been reached, on any path.
+    #[inline]
+    pub(crate) fn on_reached(&mut self, slot: Slot) {
+        self.census.take_if(|census| census.is_refuted_by(slot));
+    }
+
+    /// Returns how much of the cluster this node seems to reach.
+    pub(crate) fn side(&self, members: &Members, cx: &Cx) -> Side {
+        if let Some(side) = self.census.as_ref().and_then(|census| census.side(cx)) {
+            return side;
+        }
+        let table = members.table();
+        let reached = table.count(State::Alive);
+        // A member that died after its leave intent has left.
+        let is_missing =
+            |record: &Record| record.state() == State::Suspect || record.status() == Status::Failed;
+        let may_be_missing = table.count(State::Suspect) + table.count(State::Dead);
+        if !cx.is_running()
+            || reached > may_be_missing
+            || reached
+                > table
+                    .iter()
+                    .filter(|(_, record)| is_missing(record))
+                    .count()
+        {
+            Side::Majority
+        } else if reached > 1 {
+            Side::Minority
+        } else {
+            Side::CutOff
+        }
+    }
+}
