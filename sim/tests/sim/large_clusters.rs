@@ -233,10 +233,10 @@ fn only_an_audit_cuts_off_a_zone_that_the_scenario_does_not_name() {
 fn nodes_with_a_failure(text: &str, except: usize) -> usize {
     let trial = Trial::parse(text).unwrap();
     let (_, world) = trial.run_observed(0, Vec::new(), &mut |_| true);
-    let others = world.nodes().filter(|(index, _)| *index != except);
-    others
-        .filter(|(_, node)| node.counters().burials > 0)
-        .count()
+    let others = (0..world.len())
+        .filter(|index| *index != except)
+        .filter_map(|index| world.node(index));
+    others.filter(|node| node.counters().burials > 0).count()
 }
 
 #[test]
