@@ -16,7 +16,7 @@ jobs:
     steps:
       # A seed repeats only with the same version, so add --rev or --tag.
       - run: cargo install --locked --root tools --git https://example.com/serf.git serf-sim-cli
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: serf-sim
           path: tools/bin/serf-sim
@@ -32,18 +32,18 @@ jobs:
     env:
       SHARD: ${{ matrix.shard }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v6
+      - uses: actions/download-artifact@v7
         with:
           name: serf-sim
       - run: chmod +x serf-sim
       - run: ./serf-sim explore cluster.toml --seeds 0..200 --shard "$SHARD/4" --budget 10m --report "failure-$SHARD.html" --json >"shard-$SHARD.json"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: shard-${{ matrix.shard }}
           path: shard-*.json
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: failure-${{ matrix.shard }}
@@ -55,13 +55,13 @@ jobs:
     if: ${{ !cancelled() }}
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v6
+      - uses: actions/download-artifact@v7
         with:
           merge-multiple: true
       - run: chmod +x serf-sim
       - run: ./serf-sim merge shard-*.json --baseline baseline.json --tolerance 10% --junit simulation.xml
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: junit

@@ -42,6 +42,15 @@ impl Options {
     ) -> Result<Verdict, BadInput> {
         let measurements = Measurements::of(&results.numbers);
         results.baseline = gate.judge(&measurements);
+        // A budget abandons the slowest runs, so the rest are no fair sample.
+        if gate.saves_baseline() && results.seeds.len() < results.wanted {
+            let gap = format!(
+                "a baseline needs all {} seeds, but {} ran",
+                results.wanted,
+                results.seeds.len()
+            );
+            results.gaps.push(gap);
+        }
         let is_complete = results.gaps.is_empty();
         let is_tolerable = results.baseline.as_ref().is_none_or(Comparison::passed);
         // An interruption has an exit code of its own.
@@ -53,7 +62,7 @@ impl Options {
         let suite = Some(results.scenario.as_str()).filter(|it| !it.is_empty());
         let junit = self.junit.as_deref();
         let written = junit::save(junit, suite.unwrap_or("drawn"), &cases(results));
-        let saved = gate.save(&measurements, is_complete && is_tolerable);
+        let saved = gate.save(&measurements, is_complete && verdict == Verdict::Passed);
         match self.json {
             true => print_json(results),
             false => results.print(self.checks),

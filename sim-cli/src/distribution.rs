@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serf_sim::scenario::{Report, TAIL};
+use serf_sim::scenario::{Report, TAIL, quantile};
 use serf_sim_report::table::{rank, resolves};
 
 /// A count that a report has only if it is not zero.
@@ -147,6 +147,18 @@ impl Distribution {
         })
     }
 
+    /// Returns the count of each value in thousandths, rounded up to two digits.
+    pub(crate) fn coarse(&self) -> BTreeMap<u64, u64> {
+        let mut coarse = BTreeMap::new();
+        for (size, count) in &self.sizes {
+            let unit = 10_u64.pow(size.max(&1).ilog10().saturating_sub(1));
+            *coarse
+                .entry(size.div_ceil(unit).saturating_mul(unit))
+                .or_default() += count;
+        }
+        coarse
+    }
+
     pub(crate) fn count_above(&self, limit: f64) -> u64 {
         let first = ((limit * 1_000.0).round() as u64).saturating_add(1);
         self.sizes.range(first..).map(|(_, count)| count).sum()
@@ -159,6 +171,10 @@ pub(crate) struct Numbers {
     /// The number of seeds.
     pub(crate) seeds: u64,
     of: BTreeMap<String, Distribution>,
+    /// Each seed's own percentiles of the latencies. The samples of one seed depend on each other, so a
+    /// gate cannot use the pooled ones. Absent in the results of earlier versions.
+    #[serde(default)]
+    tails: BTreeMap<String, Distribution>,
     /// The count of each fault per seed, omitting seeds without that fault.
     faults: BTreeMap<String, Distribution>,
 }
@@ -174,6 +190,13 @@ impl Numbers {
         for (name, times) in report.times().into_iter().filter(|it| !it.1.is_empty()) {
             let of = self.of.entry(format!("{name} [s]")).or_default();
             of.add(true, times);
+            for (label, share) in TAIL {
+                let tail = self
+                    .tails
+                    .entry(format!("{name} [s], {label}"))
+                    .or_default();
+                tail.add(true, quantile(times, share).as_slice());
+            }
         }
         for (name, count) in &report.faults {
             let of = self.faults.entry(name.clone()).or_default();
@@ -185,6 +208,9 @@ impl Numbers {
         self.seeds += other.seeds;
         for (name, more) in other.of {
             self.of.entry(name).or_default().merge(more);
+        }
+        for (name, more) in other.tails {
+            self.tails.entry(name).or_default().merge(more);
         }
         for (name, more) in other.faults {
             self.faults.entry(name).or_default().merge(more);
@@ -233,12 +259,28 @@ impl Numbers {
     }
 
     /// Returns the statistics that have one value per seed, unlike the pooled latencies.
-    pub(crate) fn per_seed(&self) -> impl Iterator<Item = (&str, Distribution)> {
+    /// `with_unresolved` includes the percentiles for which a seed has too few samples.
+    pub(crate) fn per_seed(
+        &self,
+        with_unresolved: bool,
+    ) -> impl Iterator<Item = (&str, Distribution)> {
         let pooled = Report::default().times().map(|(name, _)| name);
         let mut all = self.named(std::iter::empty());
         all.retain(|(name, _)| !pooled.contains(&name.trim_end_matches(" [s]")));
         if self.get(REFUSED).is_none() {
             all.push((REFUSED, Distribution::default().padded(self.seeds)));
+        }
+        for name in pooled {
+            // With few samples in a seed, its high percentiles are all its maximum.
+            let samples = self
+                .get(&format!("{name} [s]"))
+                .map_or(0, |times| times.len() / times.seeds.max(1));
+            let tail = TAIL
+                .iter()
+                .filter(|(_, share)| with_unresolved || resolves(samples, *share));
+            let tails = tail
+                .filter_map(|(label, _)| self.tails.get_key_value(&format!("{name} [s], {label}")));
+            all.extend(tails.map(|(name, values)| (name.as_str(), values.clone())));
         }
         all.into_iter()
     }

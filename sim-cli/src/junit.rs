@@ -1,7 +1,13 @@
 //! JUnit XML output for CI systems.
 
+use std::sync::LazyLock;
+use std::time::Instant;
+
 use crate::BadInput;
 use crate::source::write;
+
+/// When the command began.
+pub(crate) static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// A test case: a seed, a statistic, or another condition for success.
 pub(crate) struct Case {
@@ -32,15 +38,20 @@ pub(crate) fn save(path: Option<&str>, suite: &str, cases: &[Case]) -> Result<()
 
 fn xml(suite: &str, cases: &[Case]) -> String {
     let suite = escaped(suite);
+    // Seeds run in parallel, or in another process, so each case has an equal share of the time.
+    let time = STARTED.elapsed().as_secs_f64();
+    let each = time / cases.len().max(1) as f64;
     let mut out = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
-         <testsuites>\n<testsuite name=\"{suite}\" tests=\"{}\" failures=\"{}\">\n",
+         <testsuites time=\"{time:.3}\">\n\
+         <testsuite name=\"{suite}\" time=\"{time:.3}\" tests=\"{}\" failures=\"{}\">\n",
         cases.len(),
         cases.iter().filter(|it| !it.passed()).count()
     );
     for case in cases {
         let name = escaped(&case.name);
-        out += &format!("<testcase classname=\"serf-sim.{suite}\" name=\"{name}\"");
+        out +=
+            &format!("<testcase classname=\"serf-sim.{suite}\" name=\"{name}\" time=\"{each:.3}\"");
         match &case.failure {
             None => out += "/>\n",
             Some(failure) => {

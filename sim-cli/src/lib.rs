@@ -46,6 +46,7 @@ mod trace;
 mod tune;
 
 use std::process::ExitCode;
+use std::sync::LazyLock;
 
 use clap::{Parser, Subcommand};
 use serf_sim::World;
@@ -126,6 +127,7 @@ pub fn report_page(
 #[doc(hidden)]
 #[must_use]
 pub fn main() -> ExitCode {
+    LazyLock::force(&junit::STARTED);
     let cli = Cli::parse();
     resources::watch(cli.max_memory);
     let verdict = match cli.command {

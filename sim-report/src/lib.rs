@@ -13,6 +13,7 @@ pub mod beside;
 pub mod chart;
 pub mod harm;
 pub mod html;
+pub mod names;
 mod run;
 pub mod table;
 

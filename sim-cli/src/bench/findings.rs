@@ -67,7 +67,10 @@ impl Findings {
         cases.push(Case::of("the benchmark is complete".to_owned(), failure));
         cases.extend(comparison.iter().flat_map(Comparison::cases));
         let written = junit::save(args.junit.as_deref(), "bench", &cases);
-        let saved = gate.save(&self.measurements, !self.is_incomplete && is_tolerable);
+        let saved = gate.save(
+            &self.measurements,
+            !self.is_incomplete && verdict == Verdict::Passed,
+        );
         match &comparison {
             _ if !args.json => out!("{}", table(rows)),
             None => print_json(&rows),

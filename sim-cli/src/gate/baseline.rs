@@ -6,14 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use super::Subject;
 use crate::BadInput;
-use crate::distribution::{Distribution, Numbers};
+use crate::distribution::{Distribution, Numbers, Sample};
 use crate::source::read_results;
 
 /// The quantiles that a baseline keeps of each statistic.
-pub(super) const QUANTILES: [f64; 2] = [0.5, 0.9];
+const QUANTILES: [f64; 2] = [0.5, 0.9];
 
 /// The version of the file. The first had no such field, and only the quantiles of each statistic.
-const FORMAT: u64 = 2;
+/// The second had no histograms, and no percentiles of latencies.
+const FORMAT: u64 = 3;
 
 /// Statistics with at most one value per seed, by name. Lower is better.
 #[derive(Debug, Default)]
@@ -24,13 +25,24 @@ pub(super) struct Series {
     pub(super) values: Distribution,
     /// The seeds without a value, such as those that never converged.
     pub(super) missing: u64,
+    /// Whether it only repeats another statistic, so that a baseline need not have it.
+    pub(super) is_redundant: bool,
 }
 
 impl Measurements {
     pub(crate) fn of(numbers: &Numbers) -> Self {
-        let series = numbers.per_seed().map(|(name, values)| {
+        let resolved = Vec::from_iter(numbers.per_seed(false).map(|(name, _)| name));
+        let series = numbers.per_seed(true).map(|(name, values)| {
             let missing = numbers.seeds.saturating_sub(values.len());
-            (name.to_owned(), Series { values, missing })
+            let is_redundant = !resolved.contains(&name);
+            (
+                name.to_owned(),
+                Series {
+                    values,
+                    missing,
+                    is_redundant,
+                },
+            )
         });
         Self(series.collect())
     }
@@ -57,7 +69,7 @@ pub(super) struct Baseline {
     pub(super) statistics: BTreeMap<String, Entry>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Entry {
     /// The seeds with a value.
     pub(super) seeds: u64,
@@ -68,11 +80,64 @@ pub(super) struct Entry {
     pub(super) mean: Option<f64>,
     /// The standard deviation between seeds.
     pub(super) deviation: Option<f64>,
+    /// The seeds with each value, which is in thousandths and rounded up.
+    #[serde(default)]
+    histogram: BTreeMap<u64, u64>,
+}
+
+impl Entry {
+    pub(super) fn sample(&self) -> Option<Sample> {
+        Some(Sample {
+            count: self.seeds,
+            mean: self.mean?,
+            deviation: self.deviation?,
+        })
+    }
+
+    /// Returns values, each with the most seeds that can have exceeded it.
+    pub(super) fn thresholds(&self) -> Vec<(f64, u64)> {
+        if self.mean == Some(0.0) {
+            return vec![(0.0, 0)];
+        }
+        if self.histogram.is_empty() {
+            let above = QUANTILES.map(|share| (self.seeds as f64 * (1.0 - share)).round() as u64);
+            return self.quantiles.into_iter().zip(above).collect();
+        }
+        let mut above = self.seeds;
+        let thresholds = self.histogram.iter().map(|(thousandths, count)| {
+            above = above.saturating_sub(*count);
+            (*thousandths as f64 / 1_000.0, above)
+        });
+        thresholds.collect()
+    }
 }
 
 impl Baseline {
+    /// Returns `true` if a sweep has repeated the very runs of the baseline. Statistics that vary
+    /// between seeds do not all have the same mean and spread by chance.
+    pub(super) fn is_repeated_by(&self, now: &Measurements) -> bool {
+        // JSON does not keep the last digit.
+        let is_equal = |one: f64, other: f64| (one - other).abs() <= 1e-12 * one.abs();
+        let is_same = |(name, before): (&String, &Entry)| {
+            let now = now.0.get(name).filter(|now| now.missing == before.missing);
+            let both = before.sample().zip(now.and_then(|now| now.values.sample()));
+            both.is_some_and(|(before, now)| {
+                before.count == now.count
+                    && is_equal(before.mean, now.mean)
+                    && is_equal(before.deviation, now.deviation)
+            })
+        };
+        let varies = self
+            .statistics
+            .values()
+            .any(|entry| entry.deviation > Some(0.0));
+        varies && self.statistics.iter().all(is_same)
+    }
+
     pub(super) fn of(scenario: Option<&Subject>, measurements: &Measurements) -> Self {
-        let entry = |Series { values, missing }: &Series| {
+        let entry = |Series {
+                         values, missing, ..
+                     }: &Series| {
             let sample = values.sample()?;
             Some(Entry {
                 seeds: sample.count,
@@ -80,9 +145,13 @@ impl Baseline {
                 quantiles: QUANTILES.map(|it| values.quantile(it).unwrap_or_default()),
                 mean: Some(sample.mean),
                 deviation: Some(sample.deviation),
+                histogram: values.coarse(),
             })
         };
-        let all = measurements.0.iter();
+        let all = measurements
+            .0
+            .iter()
+            .filter(|(_, series)| !series.is_redundant);
         let entries = all.filter_map(|(name, series)| Some((name.clone(), entry(series)?)));
         Self {
             format: FORMAT,

@@ -1,36 +1,49 @@
 //! Decides whether one statistic is worse than in the baseline.
 //!
 //! Any change to the code makes a seed's run diverge, so the two sweeps are independent samples, even
-//! with the same seeds. The decision is about the ratio of their means, which also sees a longer tail.
+//! with the same seeds. One test compares their means, and another the shares of seeds above each value.
 
 use serde::{Deserialize, Serialize};
 use serf_sim_report::table::number;
 
-use super::baseline::{Entry, QUANTILES, Series};
+use super::baseline::{Entry, Series};
+use super::fisher::chance_of_rise;
 use crate::distribution::Sample;
 
 /// Fewer seeds than this do not show how much a statistic varies.
 const MIN_SEEDS: u64 = 20;
 
-/// The seeds suffice if a change of 1.5 tolerances lies this many standard errors beyond the tolerance.
-/// It then fails in 96 of 100 tries. No change lies more than twice as far on the other side, and fails
-/// in 1 of 10,000.
-const RESOLUTION: f64 = 1.75;
+/// A mean passes only if it lies this many standard errors below a change of 1.5 tolerances. Such a
+/// change then fails in 97 of 100 tries.
+const RESOLUTION: f64 = 1.9;
+
+/// The seeds suffice if the tolerance is this many standard errors. An unchanged mean then exceeds it in
+/// 1 of 4,000 tries.
+const PRECISE: f64 = 3.5;
 
 /// A difference of this many standard errors is clear with any tolerance. It is high because there are
 /// a dozen statistics, and some are skewed.
 const CLEAR: f64 = 4.0;
 
-/// The factor by which a value must exceed a quantile of the baseline to count as well above it.
-const WELL_ABOVE: f64 = 1.2;
+/// A share of seeds has risen if chance explains that less often than this.
+const SIGNIFICANT: f64 = 0.001;
 
 /// How a statistic is judged.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Rule {
     /// The share by which its mean may grow.
     pub(super) tolerance: f64,
+    /// The amount by which it may grow in any case.
+    pub(super) floor: f64,
     /// Whether it must be shown to be within the tolerance. Otherwise it fails only if clearly worse.
     pub(super) strict: bool,
+}
+
+impl Rule {
+    /// Returns how much a value may grow.
+    fn allowance(self, value: f64) -> f64 {
+        (value * self.tolerance).max(self.floor)
+    }
 }
 
 /// The verdict on a statistic, from the best to the worst.
@@ -53,6 +66,9 @@ pub(super) struct Decision {
     /// Why it does not pass.
     pub(super) reason: Option<String>,
     pub(super) tolerance: f64,
+    /// The rise that is too small to matter.
+    #[serde(default)]
+    pub(super) floor: f64,
     pub(super) baseline_mean: Option<f64>,
     pub(super) mean: Option<f64>,
     /// The relative change of the mean: 0.1 is 10 % more.
@@ -64,19 +80,25 @@ pub(super) struct Decision {
 }
 
 impl Decision {
-    /// Judges a statistic. `is_time` says that a seed without a value is a seed that never got there.
-    pub(super) fn of(before: &Entry, now: &Series, rule: Rule, is_time: bool) -> Self {
+    /// Judges a statistic. `is_repeat` says that the sweep consists of the baseline's own runs.
+    pub(super) fn of(before: &Entry, now: &Series, rule: Rule, is_repeat: bool) -> Self {
         let sample = now.values.sample();
         let mut decision = Self {
             verdict: Finding::Unclear,
             reason: None,
             tolerance: rule.tolerance,
+            floor: rule.floor,
             baseline_mean: before.mean,
-            mean: sample.map(|it| it.mean),
+            mean: sample.map(|sample| sample.mean),
             change: None,
             interval: None,
             seeds_needed: None,
         };
+        if is_repeat {
+            decision.verdict = Finding::Within;
+            decision.change = Some(0.0);
+            return decision;
+        }
         if let Some((before, now)) = before.sample().zip(sample) {
             decision.compare(&Samples { before, now }, rule);
         }
@@ -85,12 +107,11 @@ impl Decision {
             let all = (now.values.len() + now.missing) as f64 / now.values.len() as f64;
             *needed = ((*needed as f64 * all / 10.0).ceil() * 10.0) as u64;
         }
-        let lost = more_missing(before, now, rule).filter(|_| is_time);
-        let is_open = decision.verdict == Finding::Unclear;
-        if let Some(reason) = lost.or_else(|| longer_tail(before, now, rule).filter(|_| is_open)) {
+        let tail = || longer_tail(before, now, rule).filter(|_| decision.verdict != Finding::Worse);
+        if let Some(reason) = more_missing(before, now).or_else(tail) {
             decision.verdict = Finding::Worse;
             decision.reason = Some(reason);
-        } else if is_open && rule.strict {
+        } else if decision.verdict == Finding::Unclear && rule.strict {
             decision.verdict = Finding::Undecided;
             decision.reason = Some(match decision.seeds_needed {
                 Some(needed) => format!(
@@ -111,45 +132,51 @@ impl Decision {
 
     fn compare(&mut self, samples: &Samples, rule: Rule) {
         let Samples { before, now } = samples;
-        let ratio = match now.mean == before.mean {
-            true => 1.0,
-            false => now.mean / before.mean,
+        let rise = now.mean - before.mean;
+        let ratio = if rise == 0.0 {
+            1.0
+        } else {
+            now.mean / before.mean
         };
-        let error = samples.relative_error();
         let has_spread = before.count.min(now.count) >= MIN_SEEDS;
         if ratio.is_finite() {
             self.change = Some(ratio - 1.0);
-            let interval = [-1.96, 1.96].map(|it| ratio * (it * error).exp() - 1.0);
+            let interval =
+                [-1.96, 1.96].map(|errors| ratio * (errors * samples.relative_error()).exp() - 1.0);
             self.interval = has_spread.then_some(interval);
         }
-        let is_beyond = ratio > 1.0 + rule.tolerance;
-        let is_precise = error <= largest_error(rule.tolerance);
-        let is_clear = samples.standard_score().abs() >= CLEAR;
-        if has_spread && is_beyond && (is_clear || is_precise) {
+        let allowance = rule.allowance(before.mean);
+        let error = samples.error();
+        let is_beyond = rise > allowance;
+        if has_spread && is_beyond && (rise >= CLEAR * error || allowance >= PRECISE * error) {
             self.verdict = Finding::Worse;
+            let by = self
+                .change
+                .map(|change| format!(", by {}", percent(change)));
             self.reason = Some(format!(
                 "the mean rose from {} to {}{}, and {} is tolerated",
                 number(before.mean),
                 number(now.mean),
-                self.change
-                    .map_or(String::new(), |it| format!(", by {}", percent(it))),
-                percent(rule.tolerance)
+                by.unwrap_or_default(),
+                self.tolerated()
             ));
-        } else if has_spread && (is_precise || is_clear && ratio < 1.0) {
+        } else if has_spread && !is_beyond && rise + RESOLUTION * error <= 1.5 * allowance {
             self.verdict = Finding::Within;
         } else {
-            self.seeds_needed = Some(samples.needed(rule.tolerance));
+            self.seeds_needed = Some(samples.needed(rule));
         }
     }
-}
 
-impl Entry {
-    fn sample(&self) -> Option<Sample> {
-        Some(Sample {
-            count: self.seeds,
-            mean: self.mean?,
-            deviation: self.deviation?,
-        })
+    /// Describes how much the mean may grow: by the tolerance, or by the floor if that is more.
+    pub(super) fn tolerated(&self) -> String {
+        if self
+            .baseline_mean
+            .is_some_and(|mean| mean * self.tolerance < self.floor)
+        {
+            format!("{} s", self.floor)
+        } else {
+            percent(self.tolerance)
+        }
     }
 }
 
@@ -165,8 +192,8 @@ impl Samples {
         of(&self.before).hypot(of(&self.now))
     }
 
-    /// Returns the difference in standard errors. One extreme seed cannot raise it much above one.
-    fn standard_score(&self) -> f64 {
+    /// Returns the standard error of the difference. One extreme seed raises both alike.
+    fn error(&self) -> f64 {
         let Self { before, now } = self;
         let m = before.count as f64;
         let n = now.count as f64;
@@ -174,20 +201,26 @@ impl Samples {
         let separate = one / m + other / n;
         // The smaller sample may lack the rare large values, and then understates its own variance.
         let pooled = (m * one + n * other) / (m + n) * (1.0 / m + 1.0 / n);
-        (now.mean - before.mean) / separate.max(pooled).sqrt().max(f64::MIN_POSITIVE)
+        separate.max(pooled).sqrt()
     }
 
     /// Returns how many values on each side decide a tolerance.
-    fn needed(&self, tolerance: f64) -> u64 {
+    fn needed(&self, rule: Rule) -> u64 {
         // A sweep with few seeds says little about the spread, so the other one has its say.
         let (few, many) = match self.before.count <= self.now.count {
             true => (&self.before, &self.now),
             false => (&self.now, &self.before),
         };
-        let spread = variation(many).hypot(variation(many).max(variation(few)));
+        let spread = many.deviation.hypot(many.deviation.max(few.deviation));
+        // A count that was zero has no allowance of its own.
+        let mean = if self.before.mean > 0.0 {
+            self.before.mean
+        } else {
+            self.now.mean
+        };
         // The spread is itself an estimate, and the advice should not be just short.
         let margin = 1.25 + 3.0 * (2.0 / many.count as f64).sqrt();
-        let needed = (spread / largest_error(tolerance)).powi(2) * margin;
+        let needed = (2.0 * RESOLUTION * spread / rule.allowance(mean)).powi(2) * margin;
         (needed.ceil() as u64).max(MIN_SEEDS)
     }
 }
@@ -200,23 +233,12 @@ fn variation(sample: &Sample) -> f64 {
     }
 }
 
-/// Returns the largest relative error with which a tolerance can be decided.
-fn largest_error(tolerance: f64) -> f64 {
-    ((1.0 + 1.5 * tolerance) / (1.0 + tolerance)).ln() / RESOLUTION
-}
-
 /// Describes a rise in the seeds that never got there. The mean covers only the others, and can even
 /// improve when the slowest seeds drop out.
-fn more_missing(before: &Entry, now: &Series, rule: Rule) -> Option<String> {
+fn more_missing(before: &Entry, now: &Series) -> Option<String> {
     let then = before.seeds + before.missing;
     let seeds = now.values.len() + now.missing;
-    let m = then as f64;
-    let n = seeds as f64;
-    let rise = now.missing as f64 / n - before.missing as f64 / m;
-    let pooled = (before.missing + now.missing) as f64 / (m + n);
-    let error = (pooled * (1.0 - pooled) * (1.0 / m + 1.0 / n)).sqrt();
-    let is_intolerable = rule.strict && (before.missing == 0 || rise > rule.tolerance);
-    (rise > 0.0 && (rise >= CLEAR * error || is_intolerable)).then(|| {
+    (chance_of_rise((before.missing, then), (now.missing, seeds)) < SIGNIFICANT).then(|| {
         format!(
             "{} of {seeds} seeds never got there, and {} of {then} in the baseline",
             now.missing, before.missing
@@ -224,26 +246,27 @@ fn more_missing(before: &Entry, now: &Series, rule: Rule) -> Option<String> {
     })
 }
 
-/// Describes an excess of seeds well above a quantile of the baseline. Unlike the mean, this test
-/// works with few seeds, with heavy tails, and with baselines of the first format.
+/// Describes the clearest excess of seeds that are more than the tolerance above a value. Unlike the
+/// mean, this test works with few seeds, with rare harms, and with baselines of the first format.
 fn longer_tail(before: &Entry, now: &Series, rule: Rule) -> Option<String> {
-    let factor = WELL_ABOVE.max(1.0 + rule.tolerance);
-    let mut quantiles = QUANTILES.into_iter().zip(before.quantiles);
-    quantiles.find_map(|(share, value)| {
-        let seeds = now.values.len();
-        let above = now.values.count_above(value * factor);
-        let n = seeds as f64;
-        let m = before.seeds as f64;
-        let deviation = (share * (1.0 - share) * n * (1.0 + n / m)).sqrt();
-        // The extra two make up for the skew of small samples.
-        (above as f64 > n * (1.0 - share) + CLEAR * deviation + 2.0).then(|| {
-            format!(
-                "{above} of {seeds} seeds are well above {}, which {:.0} % of the baseline's did \
-                 not exceed",
-                number(value),
-                share * 100.0
-            )
-        })
+    let seeds = now.values.len();
+    let tests = before.thresholds().into_iter().map(|(value, then)| {
+        let limit = value + rule.allowance(value);
+        let above = now.values.count_above(limit);
+        (
+            chance_of_rise((then, before.seeds), (above, seeds)),
+            limit,
+            above,
+            then,
+        )
+    });
+    let (chance, limit, above, then) = tests.min_by(|one, other| one.0.total_cmp(&other.0))?;
+    (chance < SIGNIFICANT).then(|| {
+        format!(
+            "{above} of {seeds} seeds are above {}, and at most {then} of {} in the baseline",
+            number(limit),
+            before.seeds
+        )
     })
 }
 

@@ -5,6 +5,7 @@
 
 mod baseline;
 mod decision;
+mod fisher;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -22,7 +23,7 @@ use crate::source::{check_writable, write};
 
 pub(crate) use baseline::Measurements;
 use baseline::{Baseline, Series};
-use decision::{Decision, Finding, percent};
+use decision::{Decision, Finding};
 pub(crate) use subject::Subject;
 pub(crate) use tolerance::Tolerances;
 
@@ -97,22 +98,24 @@ impl Gate<'_> {
         self.baseline.is_some()
     }
 
+    pub(crate) fn saves_baseline(&self) -> bool {
+        self.options.save_baseline.is_some()
+    }
+
     /// Compares results with the baseline, if there is one.
     pub(crate) fn judge(&self, now: &Measurements) -> Option<Comparison> {
         let baseline = self.baseline.as_ref()?;
         Some(Comparison::with(baseline, now, &self.options.tolerances))
     }
 
-    /// Writes the new baseline, if one is wanted. Results that are incomplete or did not pass the old
-    /// one never replace it, because a second try would then pass.
+    /// Writes the new baseline, if one is wanted. Results that are incomplete or have failed
+    /// never replace it, because a second try would then pass.
     pub(crate) fn save(&self, now: &Measurements, is_fit: bool) -> Result<(), BadInput> {
         let Some(path) = &self.options.save_baseline else {
             return Ok(());
         };
         if !is_fit {
-            errln!(
-                "{path} is not written: the results are incomplete, or did not pass the baseline"
-            );
+            errln!("{path} is not written: the results are incomplete, or did not pass");
             return Ok(());
         }
         let baseline = Baseline::of(self.subject.as_ref(), now);
@@ -127,6 +130,9 @@ pub(crate) struct Comparison {
     verdict: Finding,
     seeds_needed: Option<u64>,
     statistics: BTreeMap<String, Decision>,
+    /// The statistics that the baseline lacks, as one of an earlier version does.
+    #[serde(default)]
+    not_judged: Vec<String>,
 }
 
 impl Comparison {
@@ -146,10 +152,22 @@ impl Comparison {
             missing: now.seeds(),
             ..Series::default()
         };
+        let is_repeat = baseline.is_repeated_by(now);
+        let is_new = |(name, series): &(&String, &Series)| {
+            !series.is_redundant
+                && series.values.len() > 0
+                && !baseline.statistics.contains_key(*name)
+        };
+        let not_judged = now
+            .0
+            .iter()
+            .filter(is_new)
+            .map(|(name, _)| name.clone())
+            .collect();
         let decisions = baseline.statistics.iter().filter_map(|(name, before)| {
             let now = now.0.get(name).unwrap_or(&absent);
-            let rule = tolerances.rule(name)?;
-            let decision = Decision::of(before, now, rule, name.ends_with("[s]"));
+            let rule = tolerances.rule(name, before)?;
+            let decision = Decision::of(before, now, rule, is_repeat);
             Some((name.clone(), decision))
         });
         let statistics = BTreeMap::from_iter(decisions);
@@ -165,6 +183,7 @@ impl Comparison {
             },
             seeds_needed: undecided.filter_map(|it| it.seeds_needed).max(),
             statistics,
+            not_judged,
         }
     }
 
@@ -199,6 +218,12 @@ impl Comparison {
             let rows = self.statistics.iter().map(|(name, it)| row(name, it));
             out!("\n{}", table(heads.split(','), rows));
         }
+        if !self.not_judged.is_empty() {
+            errln!(
+                "warning: save the baseline again, because it lacks these statistics: {}",
+                heading(&self.not_judged.join("; "))
+            );
+        }
         for failure in self.cases().iter().filter_map(Case::message) {
             errln!("{failure}");
         }
@@ -231,7 +256,7 @@ fn row(name: &str, decision: &Decision) -> Vec<String> {
         optional(decision.mean),
         decision.change.map_or("-".to_owned(), signed),
         decision.interval.map_or("-".to_owned(), interval),
-        percent(decision.tolerance),
+        decision.tolerated(),
         verdict.to_owned(),
     ]
 }

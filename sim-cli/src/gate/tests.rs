@@ -1,10 +1,12 @@
 //! The gate's decisions on invented statistics.
 
 use clap::Parser;
+use serf_sim::scenario::Report;
 
 use super::*;
+use crate::distribution::Numbers;
 
-const TIME: &str = "converged after [s]";
+const TIME: &str = "typical event latency [s]";
 
 fn tolerances(arguments: &str) -> Tolerances {
     #[derive(Parser)]
@@ -44,8 +46,8 @@ fn compare(before: &Measurements, now: &Measurements, arguments: &str) -> Compar
 #[test]
 fn with_the_advised_seeds_both_error_rates_hold_at_any_scale() {
     let mut times = Times(1);
-    // The second is below the resolution of the histograms.
-    for scale in [8.0, 0.002] {
+    // The second is close to the resolution of the histograms.
+    for scale in [8.0, 0.01] {
         let (mut false_alarms, mut misses) = (0, 0);
         for _ in 0..300 {
             let mut gate = |seeds, factor: f64| {
@@ -89,7 +91,8 @@ fn seeds_that_never_converge_do_not_improve_the_mean() {
     let time = |nth: u32| f64::from(100 + nth % 10);
     let before = sweep((0..100).map(|nth| Some(time(nth))));
     let cut_off = |seeds| sweep((0..100).map(|nth| (nth >= seeds).then(|| time(nth))));
-    assert!(!compare(&before, &cut_off(1), "--tolerance 10%").passed());
+    assert!(compare(&before, &cut_off(1), "--tolerance 10%").passed());
+    assert!(!compare(&before, &cut_off(10), "--tolerance 10%").passed());
     assert!(!compare(&before, &cut_off(30), "").passed());
     assert!(!compare(&before, &cut_off(100), "").passed());
 }
@@ -115,8 +118,48 @@ fn words_select_the_statistics_that_are_judged() {
         all
     };
     let passes = |arguments| compare(&both(1.0, 1.0), &both(1.05, 2.0), arguments).passed();
-    assert!(passes("--tolerance converged=10%"));
+    assert!(passes("--tolerance latency=10%"));
     assert!(passes("--tolerance 10% --tolerance bytes=150%"));
-    assert!(!passes("--tolerance converged=2%"));
+    assert!(!passes("--tolerance latency=2%"));
     assert!(!passes("--tolerance 10%"));
+}
+
+#[test]
+fn the_runs_of_the_baseline_pass_however_much_they_vary() {
+    let erratic = sweep((0..30).map(|nth| Some(f64::from(nth % 7).exp())));
+    assert!(compare(&erratic, &erratic, "--tolerance 1%").passed());
+}
+
+#[test]
+fn a_rise_below_the_floor_passes() {
+    let before = sweep([Some(0.0002); 30]);
+    assert!(compare(&before, &sweep([Some(0.0008); 30]), "--tolerance 10%").passed());
+    assert!(!compare(&before, &sweep([Some(0.002); 30]), "--tolerance 10%").passed());
+}
+
+#[test]
+fn a_tail_or_a_count_that_rises_in_a_few_seeds_fails() {
+    let runs = |harm: fn(&mut Report)| {
+        let mut numbers = Numbers::default();
+        for seed in 0..200 {
+            let counts = [("false failures".to_owned(), 0)];
+            let mut report = Report {
+                delivered_after: vec![0.02; 40],
+                checks: [("check".to_owned(), counts.into())].into(),
+                ..Report::default()
+            };
+            if seed < 12 {
+                harm(&mut report);
+            }
+            numbers.add(&report);
+        }
+        Measurements::of(&numbers)
+    };
+    let passes = |harm| compare(&runs(|_| {}), &runs(harm), "--tolerance 10%").passed();
+    assert!(passes(|_| {}));
+    assert!(!passes(|run| run.delivered_after[0] = 12.0));
+    assert!(!passes(|run| {
+        let counts = run.checks.get_mut("check").unwrap();
+        counts.insert("false failures".to_owned(), 1);
+    }));
 }

@@ -1,7 +1,9 @@
 //! `--tolerance`: which statistics are judged, and how strictly.
 
+use serf_sim::scenario::Judging;
 use serf_sim_report::table::{heading, is_named};
 
+use super::baseline::Entry;
 use super::decision::Rule;
 use crate::BadInput;
 
@@ -66,22 +68,23 @@ impl Tolerances {
     }
 
     /// Returns how a statistic is judged, if it is.
-    pub(super) fn rule(&self, statistic: &str) -> Option<Rule> {
+    pub(super) fn rule(&self, statistic: &str, before: &Entry) -> Option<Rule> {
+        let judging = Judging::of(statistic);
+        // A time that most seeds lack is a rare event.
+        let needs_proof = judging.needs_proof && before.seeds >= before.missing;
         let named = self.all.iter().rfind(|it| it.names(statistic));
         let general = self.all.iter().rfind(|it| it.words.is_none());
+        // Words such as `event` also select percentiles, which no number of seeds may decide.
         let (tolerance, strict) = match (named, general) {
-            (Some(named), _) => (named.share, true),
-            (None, Some(general)) => (general.share, is_time_or_traffic(statistic)),
+            (Some(named), _) => (named.share, !statistic.contains("[s], ")),
+            (None, Some(general)) => (general.share, needs_proof),
             (None, None) if self.are_given() => return None,
             (None, None) => (DEFAULT, false),
         };
-        Some(Rule { tolerance, strict })
+        Some(Rule {
+            tolerance,
+            floor: judging.floor,
+            strict,
+        })
     }
-}
-
-/// The others are counts of rare events and the time to set the cluster up. They vary so much that
-/// tens of thousands of seeds would not decide them.
-fn is_time_or_traffic(statistic: &str) -> bool {
-    let is_time = statistic.ends_with("[s]") && !statistic.starts_with("joined");
-    is_time || statistic.starts_with("bytes") || statistic.starts_with("datagrams")
 }

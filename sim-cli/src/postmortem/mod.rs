@@ -5,8 +5,10 @@ mod page;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serf_core::journal::DamageKind;
 use serf_core::keyring::Key;
 use serf_sim::postmortem::{Case, Condition, Postmortem, Reproduction, Witness};
+use serf_sim::replay::Stop;
 use serf_sim_report::table::{columns, number, table};
 
 use crate::log;
@@ -14,11 +16,15 @@ use crate::replay::load_keys;
 use crate::source::{check_writable, quoted, write};
 use crate::{BadInput, Verdict};
 
+const KEY_HINT: &str = "; give it with --keyring";
+
 /// Explains from journals or logs which members were marked as failed, and why
 ///
 /// Journals, written with `-record FILE` or `Options::record`, give the most detail. Logs may be
 /// text or JSON, from this agent or HashiCorp's. You can pass several files per node. Clock offsets
 /// between journals are estimated from the datagrams that the nodes exchanged.
+///
+/// The exit code is 2 if a journal cannot be read to its end.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The journals and logs
@@ -41,20 +47,30 @@ pub(crate) fn postmortem(args: &Args) -> Result<Verdict, BadInput> {
     files.try_for_each(|path| check_writable(path))?;
     let keys = args.keyring.as_deref().map_or(Ok(Vec::new()), load_keys)?;
     let mut witnesses = Vec::new();
+    let mut gaps = Vec::new();
     for path in &args.files {
-        witnesses.push(read(path, &keys)?);
+        let (witness, gap) = read(path, &keys)?;
+        witnesses.push(witness);
+        gaps.extend(gap);
     }
     let found = Postmortem::of(witnesses);
-    print(&found);
+    if !gaps.is_empty() {
+        gaps.push("The findings are incomplete: failures can be missing, and the end of such a journal does \
+             not show that its node stopped.".to_owned());
+        outln!("{}\n", gaps.join("\n"));
+    }
+    print(&found, gaps.is_empty());
     let reconstruction = args
         .scenario
         .as_deref()
         .map(|path| reconstruct(&found, path));
     let reconstruction = reconstruction.transpose()?;
     if let Some(path) = &args.report {
-        write(path, &page::html(&found, reconstruction.as_ref()))?;
+        write(path, &page::html(&found, &gaps, reconstruction.as_ref()))?;
     }
-    Ok(Verdict::Passed)
+    gaps.into_iter()
+        .next()
+        .map_or(Ok(Verdict::Passed), |gap| Err(BadInput(gap)))
 }
 
 /// How the scenario compares with the incident, as the terminal, the scenario file and the report
@@ -108,7 +124,10 @@ impl Reconstruction {
             Some(false) => {
                 format!("The scenario does NOT reproduce the incident. {counts} ({seed}).")
             }
-            None => "There is nothing to reproduce: no member was marked as failed.".to_owned(),
+            None => {
+                "There is nothing to reproduce: no member was marked as failed in what was read."
+                    .to_owned()
+            }
         };
         let time = |at: Option<f64>| at.map_or("-".to_owned(), |at| format!("{at:.2}"));
         let rows = run.failures.iter().map(|it| {
@@ -162,30 +181,47 @@ fn commented(comment: &str, toml: &str) -> String {
     format!("{}\n{toml}", lines.collect::<String>())
 }
 
-/// Reads a journal or a log.
-fn read(path: &Path, keys: &[Key]) -> Result<Witness, BadInput> {
+/// Reads a journal or a log. If a part of it cannot be read, it also returns why.
+fn read(path: &Path, keys: &[Key]) -> Result<(Witness, Option<String>), BadInput> {
     let shown = path.display();
     let bytes =
         fs::read(path).map_err(|error| BadInput(format!("cannot read '{shown}': {error}")))?;
-    let (witness, stop) = match Witness::read(&bytes, keys.to_vec()) {
-        Ok(read) => read,
+    match Witness::read(&bytes, keys.to_vec()) {
+        Ok((witness, None)) => Ok((witness, None)),
+        // A node that is killed leaves half a record.
+        Ok((witness, Some(Stop::Damage(damage)))) if damage.kind == DamageKind::Truncated => {
+            errln!("'{shown}' could only be read in part: {damage}");
+            Ok((witness, None))
+        }
+        Ok((witness, Some(stop))) => {
+            let hint = if matches!(stop, Stop::MissingKey(_)) {
+                KEY_HINT
+            } else {
+                ""
+            };
+            Ok((
+                witness,
+                Some(format!(
+                    "'{shown}' could not be read to its end: {stop}{hint}"
+                )),
+            ))
+        }
+        Err(Stop::MissingKey(missing)) => Err(BadInput(format!(
+            "cannot replay '{shown}': {missing}{KEY_HINT}"
+        ))),
         Err(stop) => {
             let name = path.file_stem().unwrap_or_default().to_string_lossy();
-            return log::read(&String::from_utf8_lossy(&bytes), &name).ok_or_else(|| {
-                BadInput(format!(
-                    "cannot replay '{shown}': {stop}; nor is it a log with membership \
-                     messages"
-                ))
-            });
+            match log::read(&String::from_utf8_lossy(&bytes), &name) {
+                Some(witness) => Ok((witness, None)),
+                None => Err(BadInput(format!(
+                    "cannot replay '{shown}': {stop}; nor is it a log with membership messages"
+                ))),
+            }
         }
-    };
-    if let Some(stop) = stop {
-        errln!("'{shown}' could only be read in part: {stop}");
     }
-    Ok(witness)
 }
 
-fn print(found: &Postmortem) {
+fn print(found: &Postmortem, is_complete: bool) {
     let rows = found.witnesses().iter().enumerate().map(|(nth, witness)| {
         let (from, to) = found.span(nth);
         let name = &witness.name;
@@ -197,7 +233,7 @@ fn print(found: &Postmortem) {
     });
     out!("{}", table(["source", "from [s]", "to [s]"], rows));
     outln!("{}", network(found));
-    if found.cases().is_empty() {
+    if found.cases().is_empty() && is_complete {
         outln!("\nno member was marked as failed");
     }
     for case in found.cases() {

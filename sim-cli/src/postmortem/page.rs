@@ -1,11 +1,13 @@
 //! The report of `serf-sim postmortem`.
 
+use std::collections::BTreeSet;
+
 use serf_sim::postmortem::{Case, Condition, Postmortem};
 use serf_sim_report::chart::scale::Scale;
 use serf_sim_report::chart::svg::{rect, text, time_axis};
 use serf_sim_report::chart::{RIGHT, WIDE};
-use serf_sim_report::html::{escaped, shell};
-use std::collections::BTreeSet;
+use serf_sim_report::html::{escaped, list, shell};
+use serf_sim_report::names::shortened;
 
 use super::{Reconstruction, condition, network, title};
 
@@ -17,7 +19,12 @@ const LEFT: f64 = 150.0;
 /// The maximum number of rows. Members that were marked as failed come first.
 const ROWS: usize = 60;
 
-pub(super) fn html(found: &Postmortem, reconstruction: Option<&Reconstruction>) -> String {
+/// Renders the page. `gaps` say what could not be read.
+pub(super) fn html(
+    found: &Postmortem,
+    gaps: &[String],
+    reconstruction: Option<&Reconstruction>,
+) -> String {
     let names: BTreeSet<&str> = found
         .witnesses()
         .iter()
@@ -35,6 +42,7 @@ pub(super) fn html(found: &Postmortem, reconstruction: Option<&Reconstruction>) 
             .collect::<BTreeSet<_>>()
             .len(),
         match failed.len() {
+            0 if !gaps.is_empty() => "It is unknown whether any was".to_owned(),
             0 => "None was".to_owned(),
             1 => "One was".to_owned(),
             some => format!("{some} were"),
@@ -49,7 +57,14 @@ pub(super) fn html(found: &Postmortem, reconstruction: Option<&Reconstruction>) 
     let scenario = reconstruction.map(scenario).unwrap_or_default();
     shell(
         "postmortem",
-        &[head, timeline(found, &rows), scenario, stories(found)].concat(),
+        &[
+            head,
+            list("These records are incomplete", gaps),
+            timeline(found, &rows),
+            scenario,
+            stories(found),
+        ]
+        .concat(),
     )
 }
 
@@ -134,19 +149,11 @@ fn timeline(found: &Postmortem, rows: &[&str]) -> String {
             bar(class, row, failed, (10.0, 9.0));
         }
     }
-    for (row, name) in rows.iter().enumerate() {
+    for (row, name) in shortened(rows, 20).iter().enumerate() {
         let y = row as f64 * ROW + 17.0;
-        out += &text("bar", LEFT - 12.0, y, "end", &short(name));
+        out += &text("bar", LEFT - 12.0, y, "end", name);
     }
     out + &time_axis(x, height - 22.0, "seconds since the earliest record") + "</svg></figure>\n"
-}
-
-/// Truncates a name to fit the margin.
-fn short(name: &str) -> String {
-    match name.char_indices().nth(20) {
-        Some((place, _)) => format!("{}…", &name[..place]),
-        None => name.to_owned(),
-    }
 }
 
 fn stories(found: &Postmortem) -> String {

@@ -44,6 +44,7 @@ fn shards_merge_into_what_one_sweep_finds_whatever_the_number_of_jobs() {
     let junit = ["--junit", "out.xml"];
     serf_sim(at, &[&["merge", "all.json"], &junit[..]].concat());
     let xml = std::fs::read_to_string(at.join("out.xml")).expect("it was written");
+    assert_eq!(xml.matches("<test").count(), xml.matches(" time=").count());
     assert!(xml.contains("tests=\"12\""), "{xml}");
     assert_eq!(
         xml.matches("<failure").count(),

@@ -227,3 +227,18 @@ fn each_benchmark_is_a_gate_with_a_baseline() {
     project.judge("within", &gated);
     project.judge("worse", &format!("{gated} --set config.probe_interval=2s"));
 }
+
+#[test]
+fn a_failed_or_incomplete_sweep_is_no_baseline() {
+    let project = Project::new();
+    for options in [
+        "--seeds 0..2 --set expect.detected_within=1s",
+        "--seeds 0..100000000 --budget 200ms",
+    ] {
+        project.expect(
+            1,
+            &format!("explore s.toml {options} --save-baseline base.json"),
+        );
+        assert!(!project.0.path().join("base.json").exists());
+    }
+}

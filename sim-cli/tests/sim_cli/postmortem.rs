@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use serf_sim::World;
+use serf_sim::{Key, Keyring, World};
 
 /// Returns the exit code, standard output and standard error.
 fn run(place: &Path, args: &str) -> (Option<i32>, String, String) {
@@ -170,4 +170,23 @@ fn agent_logs_are_merged_into_a_timeline() {
     let (code, _, wrong) = run(place.path(), "postmortem other");
     assert_eq!(code, Some(2));
     assert!(wrong.contains("nor is it a log"), "{wrong}");
+}
+
+#[test]
+fn a_journal_without_its_key_fails_and_the_page_says_so() {
+    let place = tempfile::tempdir().unwrap();
+    let mut world = World::builder(1).build();
+    world.add();
+    world.record(0);
+    world.start(0);
+    world.set_keyring(0, Keyring::new(Key::new(&[7; 32]).unwrap()));
+    world.run_for(Duration::from_secs(5)).unwrap();
+    std::fs::write(place.path().join("journal"), world.journal(0).unwrap()).unwrap();
+    let (code, said, wrong) = run(place.path(), "postmortem journal --report page.html");
+    assert_eq!(code, Some(2));
+    let page = std::fs::read_to_string(place.path().join("page.html")).unwrap();
+    for text in [said, wrong, page] {
+        assert!(text.contains("--keyring"), "{text}");
+        assert!(!text.contains("None was") && !text.contains("no member was"));
+    }
 }

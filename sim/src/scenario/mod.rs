@@ -90,6 +90,8 @@ mod settings;
 mod setup;
 mod shrink;
 mod size;
+#[cfg_attr(not(feature = "internal"), allow(dead_code, unreachable_pub))]
+mod statistics;
 mod times;
 #[doc(hidden)]
 pub mod tune;
@@ -125,6 +127,8 @@ pub use report::{Report, TAIL, Wrong, quantile};
 pub use required::Required;
 pub use run::Progress;
 pub use settings::Profile;
+#[cfg(feature = "internal")]
+pub use statistics::Judging;
 pub use times::Times;
 pub use value::{Share, Span};
 pub use work::{Churn, Event};

@@ -99,33 +99,6 @@ impl Report {
         ]
     }
 
-    /// Returns the named statistics, except [times](Self::times) and faults.
-    #[must_use]
-    pub fn totals(&self) -> Vec<(&str, f64)> {
-        let mut out = Vec::new();
-        let mut note = |name, number: Option<f64>| {
-            out.extend(number.map(|number| (name, number)));
-        };
-        note("joined after [s]", self.joined_after);
-        note("converged after [s]", self.converged_after);
-        note(
-            "typical event latency [s]",
-            quantile(&self.delivered_after, 0.5),
-        );
-        note(
-            "typical detection time [s]",
-            quantile(&self.noticed_last, 0.5),
-        );
-        for name in COUNTED {
-            note(name, self.tally(name).map(|count| count as f64));
-        }
-        let bytes = self.bytes_per_node_per_second;
-        note("bytes per node and second", Some(bytes));
-        let datagrams = self.datagrams_per_node_per_second;
-        note("datagrams per node and second", Some(datagrams));
-        out
-    }
-
     /// Returns all named statistics, with latencies summarised by the quantiles in [`TAIL`].
     #[must_use]
     pub fn numbers(&self) -> Vec<(String, f64)> {
@@ -151,20 +124,6 @@ pub const TAIL: [(&str, f64); 5] = [
     ("99 %", 0.99),
     ("99.9 %", 0.999),
     ("most", 1.0),
-];
-
-/// The counters that are shown among the statistics.
-const COUNTED: [&str; 10] = [
-    "seconds in which views were wrong again",
-    "running nodes taken for failed",
-    "running nodes forgotten",
-    "false failures",
-    "taken for failed for no known reason",
-    "events that did not reach everybody",
-    "events that they said they missed",
-    "events refused",
-    "operator interventions",
-    "wrong views at the end",
 ];
 
 /// Returns the nearest-rank quantile, or `None` if `numbers` is empty.

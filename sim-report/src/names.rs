@@ -1,0 +1,69 @@
+//! Shortens the names of members, so that they fit a margin and stay distinct.
+
+use std::collections::BTreeSet;
+
+const ELLIPSIS: char = '\u{2026}';
+
+/// Returns the names with at most `width` characters each, for a width of 12 or more.
+///
+/// It keeps the start and the end, or else a part of the middle. If no such part tells all names apart,
+/// the long ones are numbered.
+pub fn shortened(names: &[impl AsRef<str>], width: usize) -> Vec<String> {
+    let names = Vec::from_iter(
+        names
+            .iter()
+            .map(|name| Vec::from_iter(name.as_ref().chars())),
+    );
+    let cut_all = |cut: &dyn Fn(usize, &[char]) -> String| {
+        Vec::from_iter(names.iter().enumerate().map(|(nth, name)| {
+            if name.len() <= width {
+                String::from_iter(name)
+            } else {
+                cut(nth, name)
+            }
+        }))
+    };
+    let ends = |name: &[char], head: usize, width: usize| {
+        let tail = &name[name.len() - (width - head - 1)..];
+        String::from_iter(name[..head].iter().chain(&[ELLIPSIS]).chain(tail))
+    };
+    let middle = |name: &[char], start: usize| {
+        let part = String::from_iter(name.iter().skip(start).take(width - 2));
+        format!("{ELLIPSIS}{part}{ELLIPSIS}")
+    };
+
+    let mut heads = Vec::from_iter(0..width);
+    heads.sort_by_key(|head| head.abs_diff(width / 2));
+    let with_ends = heads
+        .iter()
+        .map(|&head| cut_all(&|_, name| ends(name, head, width)));
+    let longest = names.iter().map(Vec::len).max().unwrap_or(0);
+    let with_middle = (1..longest).map(|start| cut_all(&|_, name| middle(name, start)));
+    let distinct = BTreeSet::from_iter(&names).len();
+    let mut candidates = with_ends.chain(with_middle);
+    let found = candidates.find(|short| BTreeSet::from_iter(short).len() == distinct);
+    found.unwrap_or_else(|| {
+        cut_all(&|nth, name| {
+            let number = format!("#{nth}");
+            let width = width - number.len();
+            ends(name, width / 2, width) + &number
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_stay_distinct_wherever_they_differ() {
+        let name = |place: usize| format!("{}é{}", "x".repeat(place), "x".repeat(60 - place));
+        for places in [0..3, 10..13, 30..33, 57..60, 0..60] {
+            let names = Vec::from_iter(places.map(name));
+            let short = shortened(&names, 16);
+            assert_eq!(BTreeSet::from_iter(&short).len(), names.len(), "{short:?}");
+            assert!(short.iter().all(|name| name.chars().count() <= 16));
+        }
+        assert_eq!(shortened(&["web-1"], 16), ["web-1"]);
+    }
+}
