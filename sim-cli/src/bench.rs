@@ -18,7 +18,7 @@ use serf_sim_report::{Samples, distributions};
 use crate::arguments::{bench_seeds, count, jobs, pair, pairs_text};
 use crate::gate::{self, Gate, Subject};
 use crate::pool::{Limits, run_all};
-use crate::source::{check_writable, parse, write};
+use crate::source::{check_effective, check_writable, parse, write};
 use crate::{BadInput, Verdict};
 
 pub(crate) use findings::Findings;
@@ -115,6 +115,14 @@ impl Args {
         Subject::generated(&name, &options.to_string(), &self.set)
     }
 
+    fn check_beside(&self) -> Result<(), BadInput> {
+        let mut settings = [&self.set[..], &self.beside].concat();
+        settings.retain(|(key, _)| key.starts_with("config."));
+        // Each benchmark reports invalid settings itself.
+        let scenario = parse("lasts = '1s'\ncluster.nodes = 1", &settings);
+        scenario.map_or(Ok(()), |scenario| check_effective(&self.beside, &scenario))
+    }
+
     fn beside_label(&self) -> Option<String> {
         pairs_text(&self.beside)
     }
@@ -178,6 +186,7 @@ fault = [{ at = "1s", for = "60s", partition.side = "50%" }]
 expect.converged_within = "9m""#;
 
 pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
+    args.check_beside()?;
     for path in args.plot.iter().chain(&args.junit) {
         check_writable(path)?;
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::arguments::{jobs, seeds, shard, time};
 use crate::failure::{Failed, repeat};
 use crate::gate::Subject;
-use crate::pool::{Limits, NO_PANIC, name_panics, run_all};
+use crate::pool::{Limits, NO_PANIC, name_panics, run_explained};
 use crate::results::Results;
 use crate::run::write_report;
 use crate::seeds::Part;
@@ -83,8 +83,12 @@ fn run_seeds(args: &Args, scenarios: &Scenarios, subject: Subject) -> Result<Res
     name_panics(move |seed| repeat(&named, seed));
     let job = |index| Ok((scenarios.of(part.seed(index))?, part.seed(index)));
     let limits = Limits::new(args.jobs, args.budget);
-    let all = run_all(part.len(), limits, job, |_, trial, report| {
+    let all = run_explained(part.len(), limits, true, job, |_, trial, report, chain| {
         let failed = Failed::of(trial, &report, &arguments);
+        let mut failed = failed.map(|failed| failed.with_chain(trial, &report, chain.as_ref()));
+        if let Some(later) = failed.as_mut().filter(|_| results.failed() > 0) {
+            later.messages.clear();
+        }
         match failed.as_ref().filter(|_| results.lists_more_failures()) {
             Some(failed) if args.conclusion.json => failed.announce(),
             Some(failed) => failed.mention(),

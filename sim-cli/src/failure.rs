@@ -1,9 +1,11 @@
-//! A failed seed: when and where it went wrong, the faults before that, and how to look at it.
+//! A failed seed: when and where it went wrong, the messages and faults behind that, and how to look at it.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serf_sim::chronicle::Chain;
+use serf_sim::scenario::model::{Fault, Model};
 use serf_sim::scenario::{Report, Trial, Wrong};
 use serf_sim_report::table::heading;
 
@@ -19,9 +21,15 @@ pub(crate) struct Failed {
     trace: String,
     /// The command that reproduces it.
     repeat: String,
-    /// The latest faults that had begun, oldest first.
+    /// The faults that touched the chain of messages or, without one, the latest that had begun.
     #[serde(default)]
     faults: Vec<String>,
+    /// Whether `faults` are those of a chain of messages.
+    #[serde(default)]
+    explained: bool,
+    /// That chain. A sweep keeps it only for its first failure.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) messages: Vec<String>,
 }
 
 impl Failed {
@@ -30,11 +38,32 @@ impl Failed {
         let wrong = report.failure.clone()?;
         Some(Self {
             seed: report.seed,
-            faults: faults_before(wrong.at, trial, report),
+            faults: faults_before(wrong.at, &trial.model(), report),
+            explained: false,
+            messages: Vec::new(),
             wrong,
             trace: report.trace.clone(),
             repeat: repeat(arguments, report.seed),
         })
+    }
+
+    /// Adds the chain of messages, if there is one, and keeps only the faults that touched it.
+    pub(crate) fn with_chain(
+        mut self,
+        trial: &Trial,
+        report: &Report,
+        chain: Option<&Chain>,
+    ) -> Self {
+        if let Some(chain) = chain {
+            let model = trial.model();
+            let faults = chain.faults.iter().take(FAULTS);
+            self.faults = faults
+                .map(|&nth| describe(&model.faults[nth], &model, report))
+                .collect();
+            self.messages = chain.lines();
+            self.explained = true;
+        }
+        self
     }
 
     /// Reports one of many seeds on standard error.
@@ -55,8 +84,17 @@ impl fmt::Display for Failed {
         let Self { wrong, repeat, .. } = self;
         let expected = heading(&wrong.expected);
         writeln!(f, "at {:.3} s: {expected}: {}", wrong.at, wrong.found)?;
+        for line in &self.messages {
+            writeln!(f, "  {line}")?;
+        }
+        match (self.explained, self.faults.is_empty()) {
+            (true, true) => writeln!(f, "  no fault of the scenario touched its messages")?,
+            (true, false) => writeln!(f, "  its messages were hindered")?,
+            (false, false) => writeln!(f, "  the cause is not traced; the failure came")?,
+            (false, true) => {}
+        }
         for fault in &self.faults {
-            writeln!(f, "  after the fault {fault}")?;
+            writeln!(f, "    after the fault {fault}")?;
         }
         writeln!(f, "  repeat it: {repeat}")?;
         writeln!(f, "  see it:    {repeat} --report seed-{}.html", self.seed)?;
@@ -70,36 +108,33 @@ pub(crate) fn repeat(arguments: &str, seed: u64) -> String {
 }
 
 /// Describes the latest faults that began by `at`. Times count from the start of the run, as in traces.
-fn faults_before(at: f64, trial: &Trial, report: &Report) -> Vec<String> {
+fn faults_before(at: f64, model: &Model, report: &Report) -> Vec<String> {
     // Faults begin only when all nodes have joined.
-    if report.joined_after.is_none() && !trial.cluster.cold && report.nodes > 1 {
+    if report.joined_after.is_none() && !model.cluster.cold && report.nodes > 1 {
         return Vec::new();
     }
-    let plain = trial.faults.iter().map(|it| (it, it.kind(), keys(it)));
-    let hosts = trial.host_faults.iter();
-    let hosts = hosts.map(|it| (&it.schedule, it.kind(), keys(it)));
-    let time = |since: std::time::Duration| report.began_at + since.as_secs_f64();
-    let mut begun = Vec::from_iter(plain.chain(hosts).filter(|it| time(it.0.at.0) <= at));
-    begun.sort_by_key(|it| it.0.at);
+    let has_begun = |fault: &&Fault| report.began_at + fault.at.0.as_secs_f64() <= at;
+    let mut begun = Vec::from_iter(model.faults.iter().filter(has_begun));
+    begun.sort_by_key(|fault| fault.at);
     let latest = begun.iter().skip(begun.len().saturating_sub(FAULTS));
-    let described = latest.map(|(fault, kind, keys)| {
-        let end = fault.end(report.nodes).filter(|end| *end > fault.at.0);
-        let until = end.map_or(String::new(), |end| format!(" until {:.3} s", time(end)));
-        let from = time(fault.at.0);
-        let mut text = format!("at {from:.3} s{until}: {kind} = {}", inline(&keys[*kind]));
-        if !keys["recur"].is_null() {
-            text += &format!(", recur = {}", inline(&keys["recur"]));
-        }
-        if let Some(targets) = trial.targets(fault) {
-            text += &format!(", that is {targets}");
-        }
-        text
-    });
-    described.collect()
+    latest.map(|fault| describe(fault, model, report)).collect()
 }
 
-fn keys(fault: &impl Serialize) -> Value {
-    serde_json::to_value(fault).unwrap_or_default()
+fn describe(fault: &Fault, model: &Model, report: &Report) -> String {
+    let time = |since: std::time::Duration| report.began_at + since.as_secs_f64();
+    let keys = serde_json::to_value(fault).unwrap_or_default();
+    let kind = fault.kind();
+    let end = fault.end(report.nodes).filter(|end| *end > fault.at.0);
+    let until = end.map_or(String::new(), |end| format!(" until {:.3} s", time(end)));
+    let from = time(fault.at.0);
+    let mut text = format!("at {from:.3} s{until}: {kind} = {}", inline(&keys[kind]));
+    if fault.recur.is_some() {
+        text += &format!(", recur = {}", inline(&keys["recur"]));
+    }
+    if let Some(targets) = model.targets(fault) {
+        text += &format!(", that is {targets}");
+    }
+    text
 }
 
 /// Formats a value as it would stand in a scenario file.

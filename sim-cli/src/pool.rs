@@ -8,6 +8,7 @@ use std::sync::{OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
+use serf_sim::chronicle::Chain;
 use serf_sim::scenario::{Report, Trial, Wrong};
 
 use crate::{BadInput, interrupt};
@@ -48,18 +49,31 @@ pub(crate) fn run_all(
     job: impl Fn(u64) -> Result<(Trial, u64), BadInput> + Sync,
     mut take: impl FnMut(u64, &Trial, Report),
 ) -> Result<bool, BadInput> {
+    run_explained(count, limits, false, job, |nth, trial, report, _| {
+        take(nth, trial, report)
+    })
+}
+
+/// Like [`run_all`]. With `explains`, a seed that fails runs again, for its chain of messages.
+pub(crate) fn run_explained(
+    count: u64,
+    limits: Limits,
+    explains: bool,
+    job: impl Fn(u64) -> Result<(Trial, u64), BadInput> + Sync,
+    mut take: impl FnMut(u64, &Trial, Report, Option<Chain>),
+) -> Result<bool, BadInput> {
     let invalid = OnceLock::new();
     let run = |nth, stop: &Stop<'_>| {
         let (scenario, seed) = job(nth).map_err(|error| invalid.set(error)).ok()?;
-        let report = guarded(&scenario, seed, stop);
-        (!report.stopped || report.failure.is_some()).then_some((scenario, report))
+        let (report, chain) = guarded(&scenario, seed, explains, stop);
+        (!report.stopped || report.failure.is_some()).then_some((scenario, report, chain))
     };
-    let all = spread(count, limits, run, |bar, nth, (scenario, report)| {
+    let all = spread(count, limits, run, |bar, nth, (scenario, report, chain)| {
         if let Some(wrong) = &report.failure {
             bar.set_message(format!("seed {}: {}", report.seed, wrong.expected));
         }
         // Keep output from mixing with the progress bar.
-        bar.suspend(|| take(nth, &scenario, report));
+        bar.suspend(|| take(nth, &scenario, report, chain));
     });
     invalid.into_inner().map_or(Ok(all), Err)
 }
@@ -166,13 +180,24 @@ pub(crate) fn name_panics(repeat: impl Fn(u64) -> String + Send + Sync + 'static
 }
 
 /// Runs one seed, and turns an unwinding panic into a failure of that seed.
-fn guarded(scenario: &Trial, seed: u64, stop: &Stop<'_>) -> Report {
+fn guarded(
+    scenario: &Trial,
+    seed: u64,
+    explains: bool,
+    stop: &Stop<'_>,
+) -> (Report, Option<Chain>) {
     SEED.set(Some(seed));
-    let run = || scenario.run_observed(seed, Vec::new(), &mut |_| !stop()).0;
+    let run = || {
+        let (report, world) = scenario.run_observed(seed, Vec::new(), &mut |_| !stop());
+        let failed = (explains && report.failure.is_some()).then_some(world);
+        let chain =
+            failed.and_then(|world| scenario.model().explain(&report, world, &mut || !stop()));
+        (report, chain)
+    };
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
         let text = cause.downcast_ref::<String>().cloned();
         let text = text.or_else(|| cause.downcast_ref::<&str>().map(|it| (*it).to_owned()));
-        Report {
+        let report = Report {
             seed,
             nodes: scenario.cluster.nodes,
             failure: Some(Wrong {
@@ -181,6 +206,7 @@ fn guarded(scenario: &Trial, seed: u64, stop: &Stop<'_>) -> Report {
                 at: 0.0,
             }),
             ..Report::default()
-        }
+        };
+        (report, None)
     })
 }

@@ -160,6 +160,9 @@ impl Results {
         self.failures.sort_by_key(|failed| failed.seed);
         self.unlisted_failures += self.failures.len().saturating_sub(MAX_FAILURES) as u64;
         self.failures.truncate(MAX_FAILURES);
+        for later in self.failures.iter_mut().skip(1) {
+            later.messages.clear();
+        }
     }
 
     /// Prints the results, and with `checks` also the counters of the checks.

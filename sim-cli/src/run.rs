@@ -6,10 +6,10 @@ use std::time::Instant;
 use indicatif::{ProgressBar, ProgressStyle};
 use serf_sim::World;
 use serf_sim::check::Check;
-use serf_sim::chronicle::Chronicle;
+use serf_sim::chronicle::{Chain, Chronicle};
 use serf_sim::scenario::{Report, TAIL, Trial};
 use serf_sim_report::Page;
-use serf_sim_report::beside::{Beside, caveat};
+use serf_sim_report::beside::{Beside, caveats};
 use serf_sim_report::harm::of_run;
 use serf_sim_report::table::{
     TOO_FEW, columns, heading, number, optional, percentile, rank, seconds, table,
@@ -20,7 +20,7 @@ use crate::failure::{Failed, repeat};
 use crate::output::print_json;
 use crate::resources::Resources;
 use crate::results::print_checks;
-use crate::source::{Source, check_writable, options, write};
+use crate::source::{Source, check_effective, check_writable, options, write};
 use crate::trace::{self, TraceFile};
 use crate::{BadInput, Verdict, harm, interrupt, stored};
 
@@ -64,6 +64,9 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
         Some(label) => Some((label, other_source.load()?.of(seed)?)),
         None => None,
     };
+    if let Some((_, other)) = &other {
+        check_effective(&args.beside, other)?;
+    }
     let mut checks: Vec<Box<dyn Check>> = Vec::new();
     let trace = args.trace.create(&scenario)?;
     if let Some(trace) = &trace {
@@ -71,13 +74,14 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     }
     if let Some(path) = &args.report {
         check_writable(path)?;
-        checks.push(Box::new(Chronicle::default()));
+        checks.push(Box::new(Chronicle::by_zone(&scenario.model().zones())));
     }
     interrupt::watch();
     let start = Instant::now();
     let (report, world) = watched(&scenario, seed, checks);
     let took = start.elapsed().as_secs_f64();
     let resources = args.resources.then(Resources::used);
+    let evidence = Evidence::of(&scenario, &report, world);
     let mut other_failure = None;
     let beside = other.map(|(label, scenario)| {
         let (report, _) = watched(&scenario, seed, Vec::new());
@@ -96,11 +100,10 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
             &args.source,
             &scenario,
             &report,
-            &world,
+            &evidence,
             beside.as_ref(),
         )
     });
-    drop(world);
     let written = written.and(trace.map_or(Ok(()), TraceFile::finish));
     if args.json {
         print_json(&stored::Run::of(&scenario, &report, resources));
@@ -109,7 +112,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
         if let Some(beside) = &beside {
             out!("\n{}", beside.table(&report));
         }
-        if let Some(caveat) = caveat(&scenario, beside.as_ref()) {
+        for caveat in caveats(&scenario.model(), &report, beside.as_ref()) {
             outln!("\n{caveat}");
         }
         if let Some(used) = resources {
@@ -122,6 +125,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
         }
     }
     if let Some(failed) = Failed::of(&scenario, &report, &args.source.arguments()) {
+        let failed = failed.with_chain(&scenario, &report, evidence.chain.as_ref());
         errln!("FAILED {failed}");
     }
     if let Some(failed) = &other_failure {
@@ -133,6 +137,23 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     ))
 }
 
+/// What is kept of a world, so that only one is in memory at a time.
+struct Evidence {
+    chronicle: Option<Chronicle>,
+    chain: Option<Chain>,
+}
+
+impl Evidence {
+    fn of(scenario: &Trial, report: &Report, mut world: World) -> Self {
+        Self {
+            chronicle: world.take_check(),
+            chain: scenario
+                .model()
+                .explain(report, world, &mut || !interrupt::requested()),
+        }
+    }
+}
+
 /// Runs a seed again, to write its HTML report.
 pub(crate) fn write_report(
     path: &str,
@@ -140,8 +161,13 @@ pub(crate) fn write_report(
     scenario: &Trial,
     seed: u64,
 ) -> Result<(), BadInput> {
-    let (report, world) = watched(scenario, seed, vec![Box::new(Chronicle::default())]);
-    write_page(path, source, scenario, &report, &world, None)
+    let (report, world) = watched(
+        scenario,
+        seed,
+        vec![Box::new(Chronicle::by_zone(&scenario.model().zones()))],
+    );
+    let evidence = Evidence::of(scenario, &report, world);
+    write_page(path, source, scenario, &report, &evidence, None)
 }
 
 fn write_page(
@@ -149,13 +175,14 @@ fn write_page(
     source: &Source,
     scenario: &Trial,
     report: &Report,
-    world: &World,
+    evidence: &Evidence,
     beside: Option<&Beside>,
 ) -> Result<(), BadInput> {
     let arguments = source.arguments() + beside.map_or("", |it| &it.arguments);
     let name = source.scenario.as_deref().unwrap_or("drawn");
     let repeat = repeat(&arguments, report.seed);
-    let mut page = Page::new(name, scenario, report, world.find_check(), &repeat);
+    let mut page = Page::new(name, scenario, report, evidence.chronicle.as_ref(), &repeat);
+    page.chain = evidence.chain.as_ref();
     page.beside = beside;
     write(path, &page.html())
 }

@@ -147,6 +147,35 @@ impl Scenarios {
     }
 }
 
+/// Refuses the keys of `--beside` that do not take effect, because they would label the results.
+pub(crate) fn check_effective(
+    beside: &[(String, String)],
+    scenario: &Trial,
+) -> Result<(), BadInput> {
+    let overridden = scenario.model().config.overridden();
+    for (key, value) in beside {
+        let setting = overridden
+            .iter()
+            .find(|(name, _)| key.strip_prefix("config.") == Some(name));
+        let why = match (key.as_str(), setting) {
+            (_, Some((_, why))) => why,
+            ("seed", _) => "both sides run the same seed",
+            ("cluster.nodes", _)
+                if value
+                    .parse()
+                    .is_ok_and(|nodes: usize| nodes != scenario.cluster.nodes) =>
+            {
+                "--nodes replaces it"
+            }
+            _ => continue,
+        };
+        return Err(BadInput(format!(
+            "--beside {key}={value} would have no effect: {why}"
+        )));
+    }
+    Ok(())
+}
+
 /// Suggests, once, how to skip the slow joins of a large cluster.
 fn hint(cluster: &Cluster) {
     static SHOWN: Once = Once::new();

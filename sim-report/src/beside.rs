@@ -1,5 +1,6 @@
 //! `run --beside`: the same seed with other settings, such as the model of HashiCorp's agent.
 
+use serf_sim::scenario::model::Model;
 use serf_sim::scenario::{Report, Trial};
 
 use crate::table::{heading, optional, rank, table};
@@ -16,14 +17,34 @@ pub struct Beside {
     pub report: Report,
 }
 
-/// Returns the limits of the model of HashiCorp's agent, if one of the runs uses it.
-pub fn caveat(main: &Trial, beside: Option<&Beside>) -> Option<&'static str> {
-    let is_used =
-        main.models_hashicorp() || beside.is_some_and(|it| it.scenario.models_hashicorp());
-    is_used.then_some(
-        "The preset `hashicorp` is a model. It predicts the latency, detection and traffic of real \
-         agents, but not their false failures or how they heal a partition.",
-    )
+/// Returns what a reader has to know about the settings of a run, and of the one beside it.
+pub fn caveats(main: &Model, report: &Report, beside: Option<&Beside>) -> Vec<String> {
+    let other = beside.map(|beside| beside.scenario.model());
+    let mut all = Vec::new();
+    for (model, run) in [
+        (Some(main), "this run"),
+        (other.as_ref(), "the run beside it"),
+    ] {
+        let ignored = model
+            .into_iter()
+            .flat_map(|model| model.config.overridden());
+        all.extend(
+            ignored.map(|(key, why)| format!("config.{key} has no effect in {run}: {why}.")),
+        );
+    }
+    if let Some(beside) = beside.filter(|beside| beside.report.trace == report.trace) {
+        all.push(format!(
+            "{} has changed nothing: both runs are the same, packet for packet.",
+            beside.label
+        ));
+    }
+    if main.models_hashicorp() || other.as_ref().is_some_and(Model::models_hashicorp) {
+        let limits = "The preset `hashicorp` is a model. It predicts the latency, detection and traffic of real \
+             agents, but not their false failures or how they heal a partition. It keeps the scenario's \
+             probe and gossip settings, which HashiCorp's agent takes only from its profile.";
+        all.push(limits.to_owned());
+    }
+    all
 }
 
 impl Beside {

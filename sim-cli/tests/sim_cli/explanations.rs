@@ -104,3 +104,53 @@ fn a_fault_that_extends_the_run_is_reported() {
     let (_, errors) = run(dir.path(), "run s.toml --set lasts=30s");
     assert!(errors.starts_with("warning: lasts is 30s, but"), "{errors}");
 }
+
+const EXPORT: &str = "# Written by `serf scenario`. Not carried over:\n# - <packet> loss
+lasts = '2m'
+cluster.joined = true
+config.compress_packets = true
+hosts.per_input = '10us'
+deployment.seeds = ['web-9']
+member = [
+    { name = 'web', count = 9, tags = { zone = 'b' } },
+    { name = 'pg', count = 3, tags = { zone = 'a', rack = '1', role = 'db' } },
+]
+fault = [{ pause.nodes = 'role=db', recur = { every = '20s', lasts = '20s' } }]
+expect.taken_for_failed = 0";
+
+#[test]
+fn a_page_has_the_words_of_the_file_the_messages_and_the_moment_of_failure() {
+    let dir = directory();
+    write(dir.path(), "s.toml", EXPORT);
+    let (_, errors) = run(dir.path(), "run s.toml --report r.html");
+    let page = read(dir.path(), "r.html");
+    for text in [&errors, &page] {
+        assert!(
+            text.contains("role=db (3 nodes)") && !text.contains("rack=1"),
+            "{errors}"
+        );
+        assert!(text.contains("delayed: the receiver is paused"), "{errors}");
+    }
+    for wanted in [
+        "<li>&lt;packet&gt; loss",
+        "class=\"moment\"",
+        "data-names=\"[&quot;pg-1",
+    ] {
+        assert!(page.contains(wanted), "{wanted}");
+    }
+}
+
+#[test]
+fn shrinking_leaves_only_the_cause_and_ends_soon_after_it() {
+    let dir = directory();
+    write(dir.path(), "s.toml", EXPORT);
+    let (said, _) = run(dir.path(), "shrink s.toml --seed 0 --out small.toml");
+    assert!(!said.contains("kept"), "{said}");
+    let (json, errors) = run(dir.path(), "run small.toml --json");
+    let report: serde_json::Value = serde_json::from_str(&json).unwrap();
+    assert!(errors.starts_with("FAILED"), "{errors}");
+    assert!(
+        report["nodes"].as_u64() <= Some(3) && report["simulated"].as_f64() < Some(30.0),
+        "{said}"
+    );
+}

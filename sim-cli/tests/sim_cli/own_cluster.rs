@@ -141,3 +141,38 @@ fn tune_fails_and_recommends_nothing_if_no_setting_is_safe() {
         );
     }
 }
+
+#[test]
+fn a_setting_that_takes_no_effect_labels_no_column() {
+    for (set, beside) in [
+        ("config.detection_time=5s", "config.probe_interval=3s"),
+        ("config.preset=hashicorp", "config.detection_time=5s"),
+    ] {
+        let (code, said, _) = ask("run", &["--set", set, "--beside", beside]);
+        assert!(
+            code == Some(2) && said.contains("would have no effect"),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn tune_tries_a_fault_that_is_too_rare_to_occur() {
+    let rare = "fault.0={ partition.side = '1..', recur = { every = '7d', lasts = '1m' } }";
+    let (code, advice) = json(
+        "tune",
+        &[
+            "--set",
+            rare,
+            "--effort",
+            "0.01",
+            "--detection-times",
+            "10s",
+        ],
+    );
+    assert_eq!(
+        (code, &advice["settings"][1]["verdict"]),
+        (Some(1), &"unsafe".into()),
+        "{advice}"
+    );
+}

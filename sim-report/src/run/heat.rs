@@ -10,9 +10,13 @@ use crate::chart::scale::{Scale, label};
 use crate::chart::svg::{failure, line, rect, text, time_axis};
 use crate::chart::{LEFT, RIGHT, WIDE};
 use crate::html::escaped;
+use crate::names::shortened;
 
 const TOP: f64 = 16.0;
 const BOTTOM: f64 = 40.0;
+
+/// The most zones that have room for a label.
+const MAX_ZONES: usize = 20;
 
 /// The minimum size of a coloured cell in SVG units, so that a single one-second false positive
 /// stays visible.
@@ -162,10 +166,17 @@ fn map(
 
 /// Returns the names of the nodes, or none if they are just numbered.
 fn own_names(page: &Page<'_>) -> Vec<String> {
-    match page.scenario.has_names() {
-        true => page.scenario.names(),
-        false => Vec::new(),
+    let is_reordered = (0..page.report.nodes).any(|place| page.chronicle.node_at(place) != place);
+    if page.scenario.has_names() || is_reordered {
+        in_row_order(page, &page.scenario.names())
+    } else {
+        Vec::new()
     }
+}
+
+fn in_row_order(page: &Page<'_>, by_node: &[String]) -> Vec<String> {
+    let nodes = (0..by_node.len()).map(|place| page.chronicle.node_at(place));
+    nodes.map(|node| by_node[node].clone()).collect()
 }
 
 /// Widens an interval around its centre to the minimum visible size.
@@ -194,7 +205,8 @@ fn frame(out: &mut String, page: &Page<'_>, x: Scale, y: Scale) {
     *out += &time_axis(x, y.to + 17.0, time_label(page));
     let nodes = page.report.nodes;
     let nodes_scale = Scale::new((0.0, nodes as f64), (y.from, y.to));
-    let names = own_names(page);
+    let names = shortened(&own_names(page), 16);
+    let has_zones = zones(out, page, x, nodes_scale);
     let wanted = match nodes {
         ..=20 => nodes,
         _ if names.is_empty() => 5,
@@ -206,10 +218,21 @@ fn frame(out: &mut String, page: &Page<'_>, x: Scale, y: Scale) {
             continue;
         }
         let at = nodes_scale.place(value + if nodes <= 128 { 0.5 } else { 0.0 });
-        *out += &text("tick", x.from - 8.0, at + 4.0, "end", &node.to_string());
-        if let Some(name) = names.get(node) {
-            *out += &text("tick", x.to + 8.0, at + 4.0, "start", &shortened(name));
+        if !has_zones {
+            *out += &text(
+                "tick",
+                x.from - 8.0,
+                at + 4.0,
+                "end",
+                &page.chronicle.node_at(node).to_string(),
+            );
         }
+        if let Some(name) = names.get(node) {
+            *out += &text("tick", x.to + 8.0, at + 4.0, "start", name);
+        }
+    }
+    if has_zones {
+        return;
     }
     let _ = writeln!(
         out,
@@ -219,14 +242,21 @@ fn frame(out: &mut String, page: &Page<'_>, x: Scale, y: Scale) {
     );
 }
 
-/// Cuts the middle out of a name that is too long for the margin.
-fn shortened(name: &str) -> String {
-    let letters = Vec::from_iter(name.chars());
-    match letters.len() {
-        ..=16 => name.to_owned(),
-        len => {
-            let (start, end) = (&letters[..7], &letters[len - 8..]);
-            String::from_iter(start.iter().chain(&['\u{2026}']).chain(end))
-        }
+/// Separates and names the zones. Returns `false` if the rows are not grouped into a few zones.
+fn zones(out: &mut String, page: &Page<'_>, x: Scale, nodes: Scale) -> bool {
+    let zones = in_row_order(page, &page.scenario.zones());
+    let groups = Vec::from_iter(zones.chunk_by(PartialEq::eq));
+    if !(2..=MAX_ZONES).contains(&groups.len()) || !zones.is_sorted() {
+        return false;
     }
+    let labels = shortened(&Vec::from_iter(groups.iter().map(|group| &group[0])), 12);
+    let mut first = 0;
+    for (group, label) in groups.iter().zip(labels) {
+        let top = nodes.place(first as f64);
+        first += group.len();
+        let middle = (top + nodes.place(first as f64)) / 2.0;
+        *out += &line("axis", (0.0, x.to), (top, top));
+        *out += &text("bar", x.from - 4.0, middle + 4.0, "end", &label);
+    }
+    true
 }

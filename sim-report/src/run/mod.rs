@@ -1,5 +1,6 @@
 //! `run --report`: a self-contained HTML report with inline SVG, in the reader's colour scheme.
 
+mod diagram;
 mod heat;
 mod incidents;
 mod panels;
@@ -8,10 +9,11 @@ mod timeline;
 
 use std::sync::LazyLock;
 
-use serf_sim::chronicle::Chronicle;
+use serf_sim::chronicle::{Chain, Chronicle};
+use serf_sim::scenario::model::Model;
 use serf_sim::scenario::{Report, TAIL, Trial};
 
-use crate::beside::{Beside, caveat};
+use crate::beside::{Beside, caveats};
 use crate::harm;
 use crate::html::{escaped, grid, grouped, list, row, shell};
 use crate::table::{TOO_FEW, heading, number, percentile, rank, seconds};
@@ -21,12 +23,14 @@ pub use panels::Variation;
 /// The report of one run.
 pub struct Page<'a> {
     name: &'a str,
-    scenario: &'a Trial,
+    scenario: Model,
     report: &'a Report,
     chronicle: &'a Chronicle,
     repeat: &'a str,
     /// A second run to compare it with.
     pub beside: Option<&'a Beside>,
+    /// The messages behind the failure.
+    pub chain: Option<&'a Chain>,
     /// Further figures in HTML, which follow the charts.
     pub sections: Vec<String>,
 }
@@ -44,11 +48,12 @@ impl<'a> Page<'a> {
         static EMPTY: LazyLock<Chronicle> = LazyLock::new(Chronicle::default);
         Self {
             name,
-            scenario,
+            scenario: scenario.model(),
             report,
             chronicle: chronicle.unwrap_or(&EMPTY),
             repeat,
             beside: None,
+            chain: None,
             sections: Vec::new(),
         }
     }
@@ -57,6 +62,8 @@ impl<'a> Page<'a> {
     pub fn html(&self) -> String {
         let body = [
             self.head(),
+            self.chain
+                .map_or_else(String::new, |chain| diagram::messages(self, chain)),
             self.harms(),
             self.required(),
             self.numbers(),
@@ -131,10 +138,14 @@ impl<'a> Page<'a> {
         missed.retain(|_| self.report.held());
         let missed = missed.iter().map(|it| format!("{it} did not happen"));
         let mut remarks = Vec::from_iter(self.scenario.overrun().into_iter().chain(missed));
-        remarks.extend(caveat(self.scenario, self.beside).map(str::to_owned));
+        remarks.extend(caveats(&self.scenario, self.report, self.beside));
         list("Users would have noticed", &harm::of_run(self.report))
             + &list("What happened", &story::sentences(self))
             + &list("Remarks", &remarks)
+            + &list(
+                "Not carried over from the real cluster",
+                &self.scenario.wording.not_carried_over,
+            )
     }
 
     /// Renders the requirements of a successful run.

@@ -1,7 +1,7 @@
 //! The course of a run in a few sentences, for a reader who will not study the charts.
 
 use serf_sim::chronicle::Sample;
-use serf_sim::scenario::Fault;
+use serf_sim::scenario::model::Fault;
 
 use super::Page;
 
@@ -44,7 +44,7 @@ fn course(page: &Page<'_>, fault: &Fault) -> String {
         let after = page.time(first) - from;
         text += &format!(" After {after:.1} s, the first running node was marked as failed.");
     }
-    if fault.partition.is_some() {
+    if fault.partition.is_some() && fault.recur.is_none() {
         let samples = page.chronicle.samples().iter();
         let samples = Vec::from_iter(samples.filter(|it| is_during(it.at)));
         let agrees = |it: &&&Sample| it.agreeing == it.running;

@@ -23,20 +23,8 @@ pub(super) fn faults(page: &Page<'_>) -> String {
         let to = to.map_or(high, |end| end.as_secs_f64());
         rows.push((from, to, with_targets(fault.label(), fault), "fault"));
     }
-    for fault in &page.scenario.host_faults {
-        let from = fault.schedule.at.0.as_secs_f64();
-        let lasts = fault.schedule.lasts;
-        let to = lasts.map_or(high, |lasts| from + lasts.0.as_secs_f64());
-        rows.push((
-            from,
-            to,
-            with_targets(fault.label(), &fault.schedule),
-            "fault",
-        ));
-    }
-    let plain = page.scenario.work.iter().map(|work| (work, work.kind()));
-    let workloads = page.scenario.workloads.iter();
-    for (work, kind) in plain.chain(workloads.map(|it| (&it.work, it.kind()))) {
+    for work in &page.scenario.work {
+        let kind = work.kind();
         let from = work.from.0.as_secs_f64();
         let to = work.end(page.scenario.lasts.0).as_secs_f64();
         let what = format!("{} every {}", kind.replace('_', " "), work.every);

@@ -35,6 +35,7 @@ macro_rules! describe {
 }
 pub(crate) use describe;
 
+mod account;
 mod liveness;
 mod phase;
 mod safety;
@@ -50,6 +51,7 @@ pub use crate::world::{
 };
 #[doc(hidden)]
 pub use crate::world::{NetworkChange as NetworkDeed, Operation as Deed};
+pub(crate) use account::{Account, Finding, Violation};
 pub use liveness::*;
 pub(crate) use phase::Phase;
 pub use phase::settling_time;

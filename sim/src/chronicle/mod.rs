@@ -4,6 +4,8 @@
 //! and incidents, plus a bit per affected pair of nodes, so it scales to 10,000 nodes.
 
 mod absences;
+#[cfg_attr(not(feature = "internal"), allow(dead_code, unreachable_pub))]
+pub(crate) mod chain;
 mod incidents;
 mod ripples;
 mod samples;
@@ -18,6 +20,8 @@ use crate::hosts::State;
 use crate::world::{Check, NetworkChange, Observation, Tally, Wants, What, World};
 
 pub use absences::Forgotten;
+#[cfg(feature = "internal")]
+pub use chain::{Chain, Step};
 pub use incidents::{Accusation, Excuse, Incident};
 #[doc(hidden)]
 pub use ripples::UpdateKind as News;
@@ -49,6 +53,24 @@ const CUTS: usize = 256;
 
 /// The number of histogram buckets, which covers ten minutes.
 const TENTHS: usize = 6_000;
+
+#[cfg(feature = "internal")]
+impl Chronicle {
+    /// Creates a chronicle whose samples have the nodes of a zone in adjacent cells. `zones` is by node.
+    #[must_use]
+    pub fn by_zone(zones: &[String]) -> Self {
+        let mut chronicle = Self::default();
+        chronicle.samples.order = (0..zones.len()).collect();
+        chronicle.samples.order.sort_by_key(|&node| &zones[node]);
+        chronicle
+    }
+
+    /// Returns the node at a place in the order of the cells.
+    #[must_use]
+    pub fn node_at(&self, place: usize) -> usize {
+        self.samples.order.get(place).copied().unwrap_or(place)
+    }
+}
 
 impl Chronicle {
     /// Returns cluster-wide samples, one per second, or fewer in a long run.

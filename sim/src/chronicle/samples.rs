@@ -50,6 +50,8 @@ const MAX_SAMPLES: usize = 480;
 #[derive(Debug)]
 pub(super) struct Samples {
     all: Vec<Sample>,
+    /// The nodes in the order of the cells, or nothing for the order of their indices.
+    pub(super) order: Vec<usize>,
     step: Duration,
     next: Instant,
     last: Instant,
@@ -61,6 +63,7 @@ impl Default for Samples {
     fn default() -> Self {
         Self {
             all: Vec::new(),
+            order: Vec::new(),
             step: Duration::from_secs(1),
             next: Instant::ZERO + Duration::from_secs(1),
             last: Instant::ZERO,
@@ -89,7 +92,7 @@ impl Samples {
             ..Sample::default()
         };
         self.traffic(world, passed, &mut sample);
-        cells(world, views, running, &mut sample);
+        cells(world, &self.order, views, running, &mut sample);
         self.all.push(sample);
         if self.all.len() > MAX_SAMPLES {
             self.step *= 2;
@@ -124,7 +127,13 @@ impl Samples {
     }
 }
 
-fn cells(world: &World, views: &mut FailureViews, running: usize, sample: &mut Sample) {
+fn cells(
+    world: &World,
+    order: &[usize],
+    views: &mut FailureViews,
+    running: usize,
+    sample: &mut Sample,
+) {
     let nodes = world.len();
     let count = world.len().min(CELLS);
     let observers = running.max(1) as f32;
@@ -133,7 +142,7 @@ fn cells(world: &World, views: &mut FailureViews, running: usize, sample: &mut S
         let size = range.len() as f32;
         let mut value = Cell::default();
         let mut of = 0.0;
-        for node in range {
+        for node in range.map(|place| order.get(place).copied().unwrap_or(place)) {
             if matches!(world.state(node), State::Down | State::Left) {
                 views.forget(node);
             }

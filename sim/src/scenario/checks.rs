@@ -2,8 +2,10 @@
 
 use super::coverage::{Coverage, Marks};
 use super::detection::Detection;
+use super::evidence::KeyOperations;
 use super::marked::Marked;
 use super::model::Model;
+use super::obligations::Obligations;
 use crate::Builder;
 use crate::check::{
     Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Commands, Coordinates, Delivery,
@@ -24,13 +26,20 @@ impl Model {
                 .without(FalseFailures::default().name())
                 .check(strict);
         }
+        if self.expect.keys_done_by_all {
+            builder = builder.check(KeyOperations::default());
+        }
         if let Some(most) = self.expect.taken_for_failed {
             builder = builder.check(Marked::at_most(most));
         }
         if let Some(bound) = self.expect.detected_within {
             builder = builder.check(Detection::within(bound.0));
         }
-        let delivered = self.expect.delivered_to_all_within;
+        if let Some(obligations) = Obligations::of(&self.expect) {
+            builder = builder.check(obligations);
+        }
+        let lenient = self.expect.lenient;
+        let delivered = self.expect.delivered_to_all_within.filter(|_| lenient);
         let caught_up = self.expect.caught_up_within;
         if delivered.or(caught_up).is_some() {
             let within = delivered.map(|it| Delivery::within(it.0));
@@ -40,7 +49,7 @@ impl Model {
                 None => delivery,
             });
         }
-        if let Some(bound) = self.expect.answered_by_all_within {
+        if let Some(bound) = self.expect.answered_by_all_within.filter(|_| lenient) {
             builder = builder.check(Queries::within(bound.0));
         }
         for work in &self.work {

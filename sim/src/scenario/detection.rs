@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use serf_core::{Event, Instant, MemberEventKind, Status};
 
-use crate::check::{Check, Observation, What, describe};
+use crate::check::{Account, Check, Observation, What, describe};
 use crate::hosts::State;
 use crate::rows::grown;
 use crate::world::World;
 
 /// Finds the first crash that a node notices late, or never. The run goes on, so that its report has
 /// all detection times.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Detection {
     bound: Duration,
     /// For each node, the last crash whose deadline has been judged.
     judged: Vec<Option<Instant>>,
-    first: Option<(Instant, String)>,
+    account: Account,
 }
 
 impl Detection {
@@ -27,9 +27,18 @@ impl Detection {
         }
     }
 
-    /// Returns the first deadline that was missed, and who missed it.
-    pub(super) fn violation(&self) -> Option<(Instant, String)> {
-        self.first.clone()
+    /// Returns the crashes that were noticed late, or have not been noticed by the end of the run.
+    pub(super) fn account(&self, world: &World) -> Account {
+        let mut ended = self.clone();
+        for (node, host) in world.hosts.iter().enumerate() {
+            if host.state == State::Down
+                && host.starts > 0
+                && let Some(observer) = unaware(world, node)
+            {
+                ended.missed(world, observer, node);
+            }
+        }
+        ended.account
     }
 
     /// Returns when a node crashed, if it is still down after the deadline.
@@ -42,15 +51,13 @@ impl Detection {
     fn missed(&mut self, world: &World, observer: usize, node: usize) {
         let crashed = world.hosts[node].ended;
         let deadline = crashed + self.bound;
-        if self.first.as_ref().is_none_or(|it| deadline < it.0) {
-            let what = format!(
-                "{} went down at {:.3} s, and {} still listed it as alive",
-                world.name(node),
-                crashed.since(Instant::ZERO).as_secs_f64(),
-                world.name(observer)
-            );
-            self.first = Some((deadline, what));
-        }
+        let what = format!(
+            "{} went down at {:.3} s, and {} still listed it as alive",
+            world.name(node),
+            crashed.since(Instant::ZERO).as_secs_f64(),
+            world.name(observer)
+        );
+        self.account.add_unmet(deadline, world.now(), what, None);
     }
 }
 

@@ -56,6 +56,10 @@ pub struct Expect {
     /// Whether the run ends with a heal step, the settling time and fresh work.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub recovers: bool,
+    /// Whether the deadlines for events and queries apply only while no fault is in effect.
+    /// Random scenarios set it, because they draw bounds and faults independently.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub lenient: bool,
     /// Checks that are switched off.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unchecked: Vec<Standard>,

@@ -2,15 +2,11 @@
 
 use std::time::Duration;
 
-use serf_core::{KeyReport, Outcome};
-
-use super::detection::Detection;
-use super::marked::Marked;
+use super::evidence::{first_violation, listed};
 use super::model::Model;
 use super::report::WRONG_VIEWS;
-use super::{Report, Span, Standard, quantile};
+use super::{Report, Standard};
 use crate::Failure;
-use crate::check::Freshness;
 use crate::hosts::State;
 use crate::world::{Truth, World};
 
@@ -45,28 +41,9 @@ impl Model {
             .then(|| format!("there are {count} clusters with no address of each other: {listed}"))
     }
 
-    /// Returns the first violation of an expectation that lets the run go on.
-    fn first_violation(&self, world: &World, report: &Report) -> Option<Failure> {
-        let marked = self.expect.taken_for_failed.and_then(|most| {
-            let (at, found) = world.find_check::<Marked>()?.violation()?;
-            let expected = format!("at most {most} running nodes are taken for failed");
-            let failure = world.failure(&expected, found);
-            Some(Failure { at, ..failure })
-        });
-        let late = self.expect.detected_within.and_then(|bound| {
-            let (at, mut found) = world.find_check::<Detection>()?.violation()?;
-            let slowest = quantile(&report.noticed_last, 1.0);
-            if let Some(slowest) = slowest.filter(|&it| it > bound.0.as_secs_f64()) {
-                found += &format!("; the slowest detection took {slowest:.3} s");
-            }
-            let failure = world.failure(&format!("crashes are noticed within {bound}"), found);
-            Some(Failure { at, ..failure })
-        });
-        marked.into_iter().chain(late).min_by_key(|it| it.at)
-    }
-
     pub(super) fn judge(&self, world: &World, report: &Report) -> Result<(), Failure> {
-        self.first_violation(world, report).map_or(Ok(()), Err)?;
+        let evidence = self.evidence(world, report);
+        first_violation(world, &evidence).map_or(Ok(()), Err)?;
         let expect = &self.expect;
         let count = |what| report.tally(what).unwrap_or(0);
         let fail = |expected: &str, found: String| Err(world.failure(expected, found));
@@ -99,62 +76,6 @@ impl Model {
             let names = listed(stopped.map(|it| world.name(it)));
             return fail(&expected, format!("{down} do not: {names}"));
         }
-        let mut key_operations = 0;
-        for node in (0..world.len()).filter(|_| expect.keys_done_by_all) {
-            for (_, outcome) in &world.hosts[node].outcomes {
-                let Outcome::Keys(it) = outcome else { continue };
-                key_operations += 1;
-                if !it.is_complete() {
-                    let found = format!("{} began one: {}", world.name(node), incomplete(it));
-                    return fail("key operations are done by all members", found);
-                }
-            }
-        }
-        // These failures differ from a missed deadline, so that shrinking does not turn one into the other.
-        let lacks = |bound: Option<Span>, tally| bound.is_some() && count(tally) == 0;
-        let subject = if expect.keys_done_by_all && key_operations == 0 {
-            "key operations"
-        } else if lacks(expect.caught_up_within, "events told to those who returned") {
-            "returning nodes that receive the events that they missed"
-        } else if lacks(
-            expect.delivered_to_all_within,
-            "events held to the deadline",
-        ) {
-            "user events that must reach all nodes"
-        } else if lacks(expect.answered_by_all_within, "queries judged") {
-            "queries that all nodes must answer"
-        } else if lacks(expect.detected_within, "crashes noticed") {
-            "detected crashes"
-        } else if lacks(self.expect.state_visible_within, Freshness::JUDGED) {
-            "key-value writes"
-        } else {
-            return Ok(());
-        };
-        let found = "none could be judged: that needs healthy, connected nodes, an unchanged network, \
-                     and a deadline before the end of the run";
-        fail(&format!("there are {subject}"), found.to_owned())
-    }
-}
-
-/// Describes why a key operation is incomplete.
-fn incomplete(report: &KeyReport) -> String {
-    let errors = report.failed.iter();
-    let errors = errors.map(|(name, error)| format!("{name} ({error})"));
-    format!(
-        "{} of {} members answered; it failed at {}; silent: {}",
-        report.responses,
-        report.expected,
-        listed(errors),
-        listed(report.silent.iter())
-    )
-}
-
-/// Names the first few items.
-fn listed(mut items: impl Iterator<Item: ToString>) -> String {
-    let named = Vec::from_iter(items.by_ref().take(5).map(|it| it.to_string()));
-    match items.count() {
-        _ if named.is_empty() => "none".to_owned(),
-        0 => named.join(", "),
-        more => format!("{}, and {more} more", named.join(", ")),
+        self.require_evidence(world, &evidence)
     }
 }

@@ -25,6 +25,8 @@ const SOON: Duration = Duration::from_millis(1);
 /// it exactly.
 pub struct Live {
     scenario: Model,
+    /// The scenario without the interventions.
+    original: Model,
     seed: u64,
     world: World,
     /// The elapsed time since all nodes joined.
@@ -70,6 +72,11 @@ impl Live {
     /// Fails if the nodes do not converge after joining.
     pub fn start_trial(trial: &Trial, seed: u64) -> Result<Self, Failure> {
         let mut trial = trial.model();
+        // The run has no end, so its work must not depend on `lasts`.
+        for work in &mut trial.work {
+            work.until = Some(Span(work.end(trial.lasts.0)));
+        }
+        let original = trial.clone();
         // An interactive run has no pass or fail.
         trial.expect.unchecked = Standard::ALL.to_vec();
         let mut world = trial.world(seed, vec![Box::new(Ripples::default())])?;
@@ -85,6 +92,7 @@ impl Live {
         let hops = world.find_check::<Ripples>().map_or(0, Ripples::count);
         Ok(Self {
             scenario: trial,
+            original,
             seed,
             world,
             ran: Duration::ZERO,
@@ -283,11 +291,15 @@ impl Live {
 
     fn recorded(&self) -> Model {
         let mut scenario = self.scenario.clone();
-        scenario.expect.unchecked = Vec::new();
+        scenario.expect = self.original.expect.clone();
         let last = scenario.faults.iter().map(|fault| fault.at.0 + SOON);
         let work = scenario.work.iter().filter_map(|work| work.until);
         let last = last.chain(work.map(|until| until.0)).max();
         scenario.lasts = Span(last.unwrap_or_default().max(self.ran).max(SOON));
+        // Its own faults and work need their time, and so do the expectations about them.
+        if !self.original.faults.is_empty() || !self.original.work.is_empty() {
+            scenario.lasts = scenario.lasts.max(self.original.lasts);
+        }
         scenario
     }
 
@@ -304,6 +316,24 @@ impl Live {
         let faults = faults + trial.host_faults.len();
         let work = work + trial.workloads.len();
         let mut all = vec![("lasts".to_owned(), scenario.lasts.to_string())];
+        for (nth, (fault, original)) in scenario
+            .faults
+            .iter()
+            .zip(&self.original.faults)
+            .enumerate()
+        {
+            // The end of a recurring fault would otherwise follow `lasts`.
+            let lasts = fault
+                .lasts
+                .filter(|_| fault != original || fault.recur.is_some());
+            all.extend(lasts.map(|lasts| (format!("fault.{nth}.for"), lasts.to_string())));
+        }
+        for (nth, work) in self.original.work.iter().enumerate() {
+            all.extend(
+                work.until
+                    .map(|until| (format!("work.{nth}.until"), until.to_string())),
+            );
+        }
         for (nth, fault) in scenario.faults.iter().enumerate().skip(faults) {
             all.push((format!("fault.{nth}"), inline(toml::to_string(fault))));
         }
@@ -429,7 +459,7 @@ impl Live {
     /// Records the end of the matching open faults. Returns `true` if there were any.
     fn end(&mut self, at: Duration, is: impl Fn(&Fault) -> bool) -> bool {
         let faults = self.scenario.faults.iter_mut();
-        let lasting = faults.filter(|it| is(it) && it.lasts.is_none());
+        let lasting = faults.filter(|it| is(it) && it.lasts.is_none() && it.at.0 <= at);
         let ended = lasting.map(|it| it.lasts = Some(Span(at.saturating_sub(it.at.0).max(SOON))));
         ended.count() > 0
     }

@@ -1,10 +1,10 @@
 //! `expect.taken_for_failed`: a limit on running nodes that are marked as failed.
 
-use serf_core::Instant;
+use serf_core::Event;
 
-use crate::check::{Check, Observation, Tally, describe};
+use crate::check::{Account, Check, Observation, Tally, Violation, What, describe};
 use crate::chronicle::Verdicts;
-use crate::world::World;
+use crate::world::{Symptom, World};
 
 /// Counts the running nodes that are marked as failed, and explains the first one too many. The run
 /// goes on, so that its report has the whole count.
@@ -12,7 +12,7 @@ use crate::world::World;
 pub(super) struct Marked {
     most: u64,
     verdicts: Verdicts,
-    first: Option<(Instant, String)>,
+    first: Option<Violation>,
 }
 
 impl Marked {
@@ -23,10 +23,17 @@ impl Marked {
         }
     }
 
-    /// Returns the time and the description of the violation, if there is one.
-    pub(super) fn violation(&self) -> Option<(Instant, String)> {
-        let (at, what) = self.first.as_ref()?;
-        Some((*at, format!("{what}; {} in the whole run", self.count())))
+    /// Returns its one obligation, which covers the whole run.
+    pub(super) fn account(&self) -> Account {
+        let mut violation = self.first.clone();
+        if let Some(violation) = &mut violation {
+            violation.found += &format!("; {} in the whole run", self.count());
+        }
+        Account {
+            met: u64::from(violation.is_none()),
+            violation,
+            open: None,
+        }
     }
 
     fn count(&self) -> u64 {
@@ -40,7 +47,20 @@ impl Check for Marked {
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         let is_new = self.verdicts.observe(seen).is_some();
         if is_new && self.first.is_none() && self.count() > self.most {
-            self.first = Some((seen.at, self.verdicts.explain(seen)));
+            let member = match seen.what {
+                What::Event(Event::Member(change)) => seen.index_of(&change.member),
+                _ => None,
+            };
+            let at = seen.at;
+            self.first = Some(Violation {
+                at,
+                found: self.verdicts.explain(seen),
+                symptom: member.map(|member| Symptom::FalseFailure {
+                    observer: seen.node,
+                    at,
+                    member,
+                }),
+            });
         }
         Ok(())
     }

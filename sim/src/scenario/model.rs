@@ -20,6 +20,7 @@ pub use super::recurrence::Recurrence;
 pub use super::roster::Roster;
 pub use super::settings::Settings;
 pub use super::variant::Variant;
+pub use super::wording::Wording;
 pub use super::work::Work;
 pub use super::workload::{Message, Writes};
 use super::{Group, Invalid, Span, effect, is_default, overrides, payload, size};
@@ -70,6 +71,9 @@ pub struct Model {
     /// The names, tags and coordinates of the nodes.
     #[serde(default, rename = "member", skip_serializing_if = "Roster::is_empty")]
     pub roster: Roster,
+    /// The words of its file.
+    #[serde(skip)]
+    pub wording: Wording,
 }
 
 impl Model {
@@ -171,6 +175,7 @@ impl Model {
         let Self {
             about: _,
             seed: _,
+            wording: _,
             lasts,
             cluster,
             groups,

@@ -2,6 +2,7 @@
 
 use super::Nodes;
 use super::model::{Fault, Model};
+use super::roster::Member;
 use super::selector::Census;
 
 /// How many nodes a description names.
@@ -21,19 +22,39 @@ impl Model {
         !self.roster.is_empty()
     }
 
-    /// Describes the nodes of a fault by their names, or by the tag or region that they share. Returns
-    /// `None` if the scenario has neither, or if the seed chooses the nodes.
+    /// Describes the nodes of a fault as its file selects them, or else by their names. Returns
+    /// `None` if the scenario has neither names nor regions, or if the seed chooses the nodes.
     #[must_use]
     pub fn targets(&self, fault: &Fault) -> Option<String> {
         if !self.has_names() && self.network.regions.is_none() {
             return None;
         }
         let census = self.census();
+        let index = self.faults.iter().position(|own| own == fault);
         let mut fault = fault.clone();
         let selections = fault.nodes_mut().into_iter();
-        let described = selections.map(|it| describe(&census, it));
+        let described = selections.map(|nodes| {
+            let written = index.and_then(|index| self.wording.of_fault(index, nodes));
+            describe(&census, nodes, written)
+        });
         let described = described.collect::<Option<Vec<_>>>()?;
         (!described.is_empty()).then(|| described.join("; "))
+    }
+
+    /// Returns the zone of each node, which is empty if the scenario has neither such tags nor regions.
+    #[must_use]
+    pub fn zones(&self) -> Vec<String> {
+        let census = self.census();
+        let zones = census.nodes.iter().enumerate().map(|(node, listed)| {
+            let tagged = listed
+                .member
+                .map(Member::zone)
+                .filter(|zone| !zone.is_empty());
+            tagged
+                .or_else(|| census.value(node, "region").map(str::to_owned))
+                .unwrap_or_default()
+        });
+        zones.collect()
     }
 
     pub(super) fn census(&self) -> Census<'_> {
@@ -63,19 +84,18 @@ impl Model {
     }
 }
 
-fn describe(census: &Census<'_>, selection: &Nodes) -> Option<String> {
+fn describe(census: &Census<'_>, selection: &Nodes, written: Option<&str>) -> Option<String> {
     let count = census.nodes.len();
     let nodes = selection.fixed(count)?;
-    let first = *nodes.first()?;
+    if let Some(written) = written {
+        return Some(match nodes[..] {
+            [only] if census.nodes[only].name == written => written.to_owned(),
+            [only] => format!("{written} ({})", census.nodes[only].name),
+            _ => format!("{written} ({} nodes)", nodes.len()),
+        });
+    }
     if nodes.len() == count {
         return Some("all nodes".to_owned());
-    }
-    for key in census.keys(first).filter(|_| nodes.len() > 1) {
-        let value = census.value(first, key)?;
-        let holders = (0..count).filter(|&node| census.value(node, key) == Some(value));
-        if holders.eq(nodes.iter().copied()) {
-            return Some(format!("{key}={value} ({} nodes)", nodes.len()));
-        }
     }
     let named = nodes.iter().take(NAMED);
     let named = Vec::from_iter(named.map(|&node| census.nodes[node].name.as_str())).join(", ");

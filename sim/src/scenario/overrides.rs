@@ -7,7 +7,7 @@ use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue, Error, ValueDeserializer};
 
 use super::mistakes::{check_forms, in_words};
-use super::model::{Model, Roster};
+use super::model::{Model, Roster, Wording};
 use super::{Invalid, selector};
 
 /// Parses a scenario without validating it. Integers stay text until they are deserialised, so that any
@@ -23,15 +23,26 @@ pub(super) fn parse(text: &str, overrides: &[(&str, &str)]) -> Result<Model, Inv
     for (key, value) in overrides {
         set(given.get_mut(), key, value)?;
     }
-    let resolved = selector::resolve(given.get_ref());
-    // Unlike `given`, this can borrow from `resolved`.
-    let mut root = given;
+    let is_resized = overrides.iter().any(|(key, _)| *key == "cluster.nodes");
+    let members = is_resized
+        .then(|| selector::scaled_members(given.get_ref()))
+        .flatten();
+    let mut scaled = given;
+    if let Some(members) = &members {
+        set(scaled.get_mut(), "member", members)?;
+    }
+    let mut selections = Vec::new();
+    let resolved = selector::resolve(scaled.get_ref(), &mut selections);
+    // Unlike `scaled`, this can borrow from `resolved`.
+    let mut root = scaled;
     for (key, value) in resolved.iter().flatten() {
         set(root.get_mut(), key, value)?;
     }
     check_forms(&root, read)?;
     resolved.as_ref().map_err(Invalid::clone)?;
-    read(root).map_err(|mut error| {
+    let wording = Wording::of(text, selections);
+    let model = read(root).map(|model| Model { wording, ..model });
+    model.map_err(|mut error| {
         // Show the source location only for errors that also occur without the overrides.
         match overrides.is_empty() {
             true => error.set_input(Some(text)),

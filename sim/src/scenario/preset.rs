@@ -18,7 +18,14 @@ pub enum Preset {
 }
 
 impl Preset {
-    pub(super) fn apply(self, config: Config) -> Config {
+    /// Applies its defaults and its restrictions.
+    pub(super) fn apply(self, mut config: Config) -> Config {
+        config.compress_packets |= self == Self::Hashicorp;
+        self.restrict(config)
+    }
+
+    /// Removes the features that the implementation lacks, whatever the settings say.
+    pub(super) fn restrict(self, config: Config) -> Config {
         match self {
             Self::Default => config,
             Self::Hashicorp => Config {
@@ -28,7 +35,6 @@ impl Preset {
                 gossip_burst: 0,
                 // It treats a refused connection like silence.
                 refusal_timeout: Duration::ZERO,
-                compress_packets: true,
                 ..config
             },
         }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use super::judge::ONE_CLUSTER;
 use super::model::{Fault, Model};
+use super::obligations::{EXEMPT_EVENTS, EXEMPT_QUERIES};
 use super::report::{INTERVENTIONS, WRONG_AGAIN, WRONG_VIEWS, quantile};
 use super::{Report, Standard};
 use crate::check::Freshness;
@@ -64,6 +65,10 @@ impl Model {
         let count = |what| report.tally(what).unwrap_or(0);
         let most = |times: &[f64]| quantile(times, 1.0).unwrap_or_default();
         let judged = |what| format!("{} judged", count(what));
+        let exempt = |what| match count(what) {
+            0 => String::new(),
+            some => format!("; {some} more had an unhealthy or isolated sender"),
+        };
         let slowest =
             |times: &[f64]| format!("{}, after {:.2} s at most", times.len(), most(times));
         if let Some(bound) = expect.converged_within {
@@ -96,7 +101,10 @@ impl Model {
         }
         if let Some(bound) = expect.delivered_to_all_within {
             let what = format!("user events reach all healthy connected nodes within {bound}");
-            add(&what, &judged("events held to the deadline"));
+            add(
+                &what,
+                &(judged("events held to the deadline") + &exempt(EXEMPT_EVENTS)),
+            );
         }
         if let Some(bound) = expect.caught_up_within {
             let what = format!("returning nodes catch up on events within {bound}");
@@ -104,7 +112,10 @@ impl Model {
         }
         if let Some(bound) = expect.answered_by_all_within {
             let what = format!("queries are answered by all within {bound}");
-            add(&what, &slowest(&report.answered_after));
+            add(
+                &what,
+                &(slowest(&report.answered_after) + &exempt(EXEMPT_QUERIES)),
+            );
         }
         if let Some(bound) = expect.detected_within {
             let what = format!("crashes are noticed within {bound}");

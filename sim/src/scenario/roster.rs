@@ -1,11 +1,13 @@
 //! `[[member]]`: the names, tags and network coordinates of the nodes.
 
+mod resize;
+
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use serf_core::{Name, Params, Tags, tags};
 
-use super::model::Cluster;
+use super::model::{Cluster, Settings};
 use super::preset::Preset;
 use super::{Invalid, is_default};
 use crate::World;
@@ -150,7 +152,7 @@ impl Roster {
     }
 
     /// Configures a world whose nodes have not started.
-    pub(super) fn apply(&self, world: &mut World) -> Result<(), Invalid> {
+    pub(super) fn apply(&self, world: &mut World, settings: &Settings) -> Result<(), Invalid> {
         if self.is_empty() {
             return Ok(());
         }
@@ -162,7 +164,7 @@ impl Roster {
         for (node, member) in members.iter().enumerate() {
             world.configure_tags(node, member.tags.clone());
             if let Some(preset) = member.preset {
-                let config = preset.apply((*world.hosts[node].params).clone());
+                let config = preset.apply(settings.base_of(preset, &world.hosts[node].params));
                 let invalid = |error| Invalid(format!("the preset of {}: {error}", member.name));
                 world.set_params(node, Params::new(config).map_err(invalid)?);
             }

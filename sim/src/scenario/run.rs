@@ -99,6 +99,7 @@ impl Model {
         let mut joining = Usage::default();
         let mut ended = self.play(&mut world, &mut report, &mut joining, watch);
         fill(&mut report, &world, joining);
+        ended = ended.map_err(|last| self.first_failure(&world, &report, last));
         if ended.is_ok() && !report.stopped {
             ended = self.judge(&world, &report);
         }
@@ -178,7 +179,11 @@ impl Model {
             );
         }
         if !self.expect.recovers {
-            return failure.map_or_else(|| run.until(total), Err);
+            failure.map_or(Ok(()), Err)?;
+            return match bound {
+                Some(bound) => run.stay_converged(total, bound),
+                None => run.until(total),
+            };
         }
 
         // The heal step. A run that did not converge is excused only if it needed an intervention, or
@@ -285,6 +290,29 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Runs until `end`. Views that become wrong again have `bound` to agree, even beyond the end.
+    fn stay_converged(&mut self, end: Duration, bound: Duration) -> Result<(), Failure> {
+        let mut wrong_since = None;
+        while (self.passed() < end || wrong_since.is_some()) && !self.report.stopped {
+            let limit = wrong_since.map_or(end, |since| since + bound);
+            self.until(limit.min(self.passed() + STEP))?;
+            let truth = Truth::of(self.world);
+            let (running, plausible) = truth.matching(self.world);
+            // The sizes of the views are cheap to compare, and the end gets the full comparison.
+            if running == plausible && (self.passed() < end || truth.is_shared(self.world)) {
+                wrong_since = None;
+            } else if *wrong_since.get_or_insert(self.passed()) + bound <= self.passed() {
+                let expected = format!("all views agree within {bound:?} of the last fault");
+                let found = format!(
+                    "they had agreed, but have been wrong again for {bound:?}: {}",
+                    self.world.views()
+                );
+                return Err(self.world.failure(&expected, found));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the seconds until all views agree, or `None` if they do not within `limit`.
     fn converge(&mut self, limit: Duration) -> Result<Option<f64>, Failure> {
         let start = self.world.now();
@@ -380,4 +408,5 @@ fn fill(report: &mut Report, world: &World, joining: Usage) {
     if let Some(queries) = world.find_check::<Queries>() {
         report.answered_after = seconds(queries.latencies().to_vec());
     }
+    report.add_obligations(world);
 }

@@ -11,6 +11,7 @@ use toml::de::{DeValue, ValueDeserializer};
 use super::model::{Cluster, Distances, Network};
 use super::nodes::text;
 use super::roster::{Listed, Roster};
+use super::wording::Selection;
 use super::{Invalid, Part};
 
 /// The tables that contain selections.
@@ -172,7 +173,11 @@ fn listed<'a>(mut words: impl Iterator<Item = &'a str>) -> String {
 
 /// Returns the overrides that replace names, tags and regions in a file with indices, and that add
 /// the defaults which its members imply. It leaves other mistakes for the parser to report.
-pub(super) fn resolve(root: &DeValue<'_>) -> Result<Vec<(String, String)>, Invalid> {
+/// `selections` receives them as they were written.
+pub(super) fn resolve(
+    root: &DeValue<'_>,
+    selections: &mut Vec<Selection>,
+) -> Result<Vec<(String, String)>, Invalid> {
     let roster: Roster = match root.get("member") {
         None => Roster::default(),
         Some(members) => match read(members) {
@@ -189,12 +194,7 @@ pub(super) fn resolve(root: &DeValue<'_>) -> Result<Vec<(String, String)>, Inval
     if roster.has_coordinates() && at(root, &["network", "latency"]).is_none() {
         overrides.push(("network.latency".to_owned(), NEGLIGIBLE_LATENCY.to_owned()));
     }
-    let mut found = Vec::new();
-    for table in TABLES {
-        if let Some(value) = root.get(table) {
-            find(value.get_ref(), table.to_owned(), &mut found);
-        }
-    }
+    let found = find_all(root);
     let Some(count) = count.filter(|_| !found.is_empty()) else {
         return Ok(overrides);
     };
@@ -209,9 +209,50 @@ pub(super) fn resolve(root: &DeValue<'_>) -> Result<Vec<(String, String)>, Inval
     let census = Census::new(&roster, count, &network);
     for (key, value) in found {
         let nodes = indices(&census, &key, value)?;
+        if let Some(nodes) = DeValue::parse(&nodes).ok().as_ref().and_then(read) {
+            selections.push(Selection {
+                key: key.clone(),
+                written: words(value).join(", "),
+                nodes,
+            });
+        }
         overrides.push((key, nodes));
     }
     Ok(overrides)
+}
+
+/// Returns the list of members for a cluster of another size, if the file names each of them.
+pub(super) fn scaled_members(root: &DeValue<'_>) -> Option<String> {
+    let roster: Roster = read(root.get("member")?)?;
+    let nodes = read(at(root, &["cluster", "nodes"])?)?;
+    let named = find_all(root)
+        .into_iter()
+        .flat_map(|(_, value)| words(value));
+    let scaled = roster.scaled(nodes, &named.collect())?;
+    Some(toml::Value::try_from(scaled).ok()?.to_string())
+}
+
+fn find_all<'a, 'i>(root: &'a DeValue<'i>) -> Vec<(String, &'a DeValue<'i>)> {
+    let mut found = Vec::new();
+    for table in TABLES {
+        if let Some(value) = root.get(table) {
+            find(value.get_ref(), table.to_owned(), &mut found);
+        }
+    }
+    found
+}
+
+/// Returns the parts of a selection as they were written.
+fn words(value: &DeValue<'_>) -> Vec<String> {
+    match value {
+        DeValue::Array(items) => items
+            .iter()
+            .flat_map(|item| words(item.get_ref()))
+            .collect(),
+        DeValue::String(word) => vec![word.to_string()],
+        DeValue::Integer(index) => vec![index.to_string()],
+        _ => Vec::new(),
+    }
 }
 
 fn at<'a, 'i>(root: &'a DeValue<'i>, path: &[&str]) -> Option<&'a Spanned<DeValue<'i>>> {

@@ -57,6 +57,15 @@ macro_rules! settings {
                 config
             }
 
+            /// Returns the keys that are set, each with whether `config` has its value.
+            fn stated(&self, config: &Config) -> Vec<(&'static str, bool)> {
+                let mut all = Vec::new();
+                $(all.extend(self.$time.map(|time| (stringify!($time), time.0 == config.$time)));)*
+                $(all.extend(self.$number.map(|number| (stringify!($number), number == config.$number)));)*
+                all.extend(self.wires.map(|wires| ("wires", wires.wires() == config.wires)));
+                all
+            }
+
             /// Returns `config` with these overrides. The profile is not one.
             fn replace_in(&self, mut config: Config) -> Config {
                 $(if let Some(Span(time)) = self.$time {
@@ -103,10 +112,48 @@ impl Settings {
             .map_err(|error| Invalid(format!("config.{error}")))
     }
 
+    /// Returns the keys whose value does not take effect, each with the reason.
+    #[must_use]
+    pub fn overridden(&self) -> Vec<(&'static str, &'static str)> {
+        let Ok(params) = self.params() else {
+            return Vec::new();
+        };
+        let is_hashicorp = self.preset == Some(Preset::Hashicorp);
+        let reason = if is_hashicorp {
+            "HashiCorp's agent has no such setting"
+        } else {
+            "config.detection_time replaces it"
+        };
+        let mut stated = self.stated(&params);
+        stated.extend(
+            self.detection_time
+                .map(|_| ("detection_time", !is_hashicorp)),
+        );
+        let ignored = stated.into_iter().filter(|(_, holds)| !holds);
+        ignored.map(|(key, _)| (key, reason)).collect()
+    }
+
+    /// Returns the settings of a node before its own preset applies. HashiCorp's agent does not inherit
+    /// the detection time.
+    pub(super) fn base_of(&self, preset: Preset, inherited: &Config) -> Config {
+        let mut config = inherited.clone();
+        if preset == Preset::Hashicorp && self.detection_time.is_some() {
+            let plain = self.replace_in(self.defaults());
+            config.probe_interval = plain.probe_interval;
+            config.probe_timeout = plain.probe_timeout;
+            config.suspicion_mult = plain.suspicion_mult;
+            config.suspicion_max_mult = plain.suspicion_max_mult;
+        }
+        config
+    }
+
     /// Applies all keys but the profile: the preset first and, as in the agent, the detection time last.
     pub(super) fn apply(&self, base: Config) -> Result<Config, ConfigError> {
         let preset = self.preset.unwrap_or(Preset::Default);
         let config = self.replace_in(preset.apply(base));
+        if preset == Preset::Hashicorp {
+            return Ok(preset.restrict(config));
+        }
         match self.detection_time {
             Some(Span(time)) => config.with_detection_time(time),
             None => Ok(config),

@@ -51,12 +51,12 @@ impl Model {
             group.apply(&mut world, &params, nodes);
         }
         self.roster
-            .apply(&mut world)
+            .apply(&mut world, &self.config)
             .map_err(|error| wrong(&empty, error.to_string()))?;
         self.hardware.apply(&mut world);
         for variant in &self.variants {
             variant
-                .apply(&mut world, seed)
+                .apply(&mut world, &self.config, seed)
                 .map_err(|error| wrong(&empty, error.to_string()))?;
         }
         for fault in &self.faults {

@@ -43,7 +43,7 @@ impl Judging {
     }
 
     /// Returns how the statistic of this name is judged. Benchmarks have names of their own, which are
-    /// judged by their unit.
+    /// judged by their unit, and without a floor.
     #[must_use]
     pub fn of(name: &str) -> Self {
         let names = Report::default().times().map(|(name, _)| name);
@@ -53,7 +53,10 @@ impl Judging {
         } else if let Some((_, judging)) = tails.find(|(time, _)| name.starts_with(**time)) {
             judging.erratic()
         } else if name.ends_with("[s]") {
-            Self::LATENCY
+            Self {
+                floor: 0.0,
+                ..Self::LATENCY
+            }
         } else if name.starts_with("bytes") || name.starts_with("datagrams") {
             Self::TRAFFIC
         } else {

@@ -63,28 +63,44 @@ impl Variant {
                 "{key}.without_batches requires `cluster.joined = false`"
             )));
         }
-        match self.params(base) {
+        match self.params(base, &Settings::default()) {
             Ok(_) => Ok(()),
             Err(error) => Err(Invalid(format!("{key}: {error}"))),
         }
     }
 
-    fn params(&self, base: &Config) -> Result<Params, serf_core::ConfigError> {
-        let preset = self.preset.unwrap_or(Preset::Default);
-        let mut config = self.config.apply(preset.apply(base.clone()))?;
-        if let Some(Span(time)) = self.detection_time {
+    /// Returns the settings of a node that would otherwise have `base`. `common` is `[config]`.
+    fn params(&self, base: &Config, common: &Settings) -> Result<Params, serf_core::ConfigError> {
+        let preset = self
+            .preset
+            .or(self.config.preset)
+            .or(common.preset)
+            .unwrap_or(Preset::Default);
+        let own = Settings {
+            preset: Some(preset),
+            ..self.config.clone()
+        };
+        let mut config = own.apply(common.base_of(preset, base))?;
+        if let Some(Span(time)) = self.detection_time
+            && preset != Preset::Hashicorp
+        {
             config = config.with_detection_time(time)?;
         }
         Params::new(config)
     }
 
     /// Configures a world whose nodes have not started.
-    pub(super) fn apply(&self, world: &mut World, seed: u64) -> Result<(), Invalid> {
+    pub(super) fn apply(
+        &self,
+        world: &mut World,
+        common: &Settings,
+        seed: u64,
+    ) -> Result<(), Invalid> {
         for node in self
             .nodes
             .pick(world.len(), &mut super::plan::draws(seed, self))
         {
-            let params = self.params(&world.hosts[node].params);
+            let params = self.params(&world.hosts[node].params, common);
             let params =
                 params.map_err(|error| Invalid(format!("variant of node {node}: {error}")))?;
             world.set_params(node, params);

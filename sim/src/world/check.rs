@@ -83,6 +83,15 @@ impl Checks {
         self.list_subscribers();
     }
 
+    pub(crate) fn keep_only(&mut self, name: &str) {
+        self.all.retain(|(check, _)| check.name() == name);
+        self.list_subscribers();
+    }
+
+    pub(crate) fn follow_transit(&self) -> bool {
+        !self.subscribers[Wants::TRANSIT.number()].is_empty()
+    }
+
     fn list_subscribers(&mut self) {
         self.subscribers = Default::default();
         for (index, (_, wants)) in self.all.iter().enumerate() {
@@ -126,6 +135,17 @@ impl Checks {
     pub(crate) fn find<T: Check>(&self) -> Option<&T> {
         let mut all = self.all.iter().map(|(it, _)| it.as_ref() as &dyn Any);
         all.find_map(|check| check.downcast_ref())
+    }
+
+    #[cfg(feature = "internal")]
+    pub(crate) fn take<T: Check>(&mut self) -> Option<T> {
+        let index = self
+            .all
+            .iter()
+            .position(|(check, _)| (check.as_ref() as &dyn Any).is::<T>())?;
+        let check: Box<dyn Any> = self.all.remove(index).0;
+        self.list_subscribers();
+        check.downcast().ok().map(|check| *check)
     }
 
     pub(crate) fn tallies(&self) -> impl Iterator<Item = (&'static str, Tally)> + '_ {

@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use serf_core::{Action, CommandId, Event, Instant, Outcome};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::What;
 use super::World;
 use super::hosting::Notice;
+use super::{Checks, What};
 use crate::engine::event::{Occurrence, Planned};
 use crate::engine::trace::Entry;
 use crate::hosts::{Host, State};
@@ -16,11 +16,36 @@ use crate::hosts::{Host, State};
 impl World {
     /// Processes all entries that are due by `stop`.
     pub(super) fn run_due(&mut self, stop: u64) {
+        if self
+            .observers
+            .checks
+            .as_deref()
+            .is_some_and(Checks::follow_transit)
+        {
+            return self.run_due_observed(stop);
+        }
         while let Some(occurrence) = self.engine.pop_until(stop) {
             if let Some(Occurrence::Wake { node } | Occurrence::Datagram { to: node, .. }) =
                 self.engine.queue.likely_next()
             {
                 self.hosts[*node as usize].prefetch();
+            }
+            self.dispatch(occurrence);
+        }
+    }
+
+    /// Like [`run_due`](Self::run_due), and reports arrivals. As a loop of its own, it costs other runs nothing.
+    #[cold]
+    fn run_due_observed(&mut self, stop: u64) {
+        while let Some(occurrence) = self.engine.pop_until(stop) {
+            if let Occurrence::Datagram {
+                from,
+                to,
+                payload: bytes,
+            } = &occurrence
+            {
+                let from = *from as usize;
+                self.observe(*to as usize, What::Arrived { from, bytes });
             }
             self.dispatch(occurrence);
         }
@@ -206,6 +231,7 @@ impl World {
             Action::SendDatagram { .. } | Action::Wait(_) => {}
             Action::OpenStream { id, to } => {
                 self.engine.record(Entry::OpenStream, node, id.as_u64());
+                self.observe(node, What::Dialled { to });
                 self.sockets().open_stream(node, id, to);
             }
             Action::WriteStream { id } => {

@@ -6,6 +6,7 @@ use serf_core::wire::Wires;
 use serf_core::{Instant, Member, Node, Status};
 
 use super::World;
+use crate::node_set::NodeSet;
 
 const FIRST_PROTOCOL_WITH_TAGS: u8 = 3;
 
@@ -78,6 +79,32 @@ impl World {
         let host = &self.hosts[node];
         let healthy = host.is_healthy() && host.disturbed.max(host.rejoin.reunited) + WARM_UP <= at;
         healthy && self.cluster_of(node) == self.cluster_of(peer) && !self.is_contested(node)
+    }
+
+    /// Returns the nodes that `origin` can be expected to reach: its neighbours in the network, and the
+    /// nodes with which it has a tenth of the cluster as common neighbours.
+    pub(crate) fn within_reach(&self, origin: usize) -> NodeSet {
+        let network = &self.network;
+        if !network.is_cut() {
+            return (0..self.len()).collect();
+        }
+        let is_bridge =
+            |&node: &usize| self.hosts[node].is_healthy() && network.connects(origin, node);
+        let bridges = Vec::from_iter((0..self.len()).filter(is_bridge));
+        // No partition tells the nodes of a group apart.
+        let groups = network.groups(self.len());
+        let mut bridged = vec![None; self.len()];
+        let reaches = |&node: &usize| {
+            node == origin
+                || network.connects(origin, node)
+                || *bridged[groups[node]].get_or_insert_with(|| {
+                    let common = bridges
+                        .iter()
+                        .filter(|&&bridge| network.connects(bridge, node));
+                    common.count() * 10 >= self.len()
+                })
+        };
+        (0..self.len()).filter(reaches).collect()
     }
 
     /// Returns `true` if the node's current process was already running at `at`.

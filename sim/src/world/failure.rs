@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serf_core::Instant;
+use serf_core::{Instant, LamportTime, QueryKey};
 
 use crate::engine::trace::TraceHash;
 
@@ -48,3 +48,27 @@ impl fmt::Debug for Failure {
 }
 
 impl std::error::Error for Failure {}
+
+/// What a failure is about, so that a second run can record the messages behind it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Symptom {
+    /// `node` delivered an event late, or never.
+    Event {
+        sender: usize,
+        at: Instant,
+        ltime: LamportTime,
+        node: usize,
+    },
+    /// The response of `node` came late, or never.
+    Response {
+        requester: usize,
+        query: QueryKey,
+        node: usize,
+    },
+    /// `observer` marked a running member as failed.
+    FalseFailure {
+        observer: usize,
+        at: Instant,
+        member: usize,
+    },
+}

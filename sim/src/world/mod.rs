@@ -30,6 +30,7 @@ use serf_core::Params;
 pub(crate) use check::Checks;
 pub use check::{Check, Tally};
 pub use failure::Failure;
+pub(crate) use failure::Symptom;
 use hosting::Hosting;
 use observation::Subject;
 pub use observation::{NetworkChange, Observation, Operation, Wants, What};
@@ -111,6 +112,12 @@ impl World {
         self.observers.checks.as_ref()?.find()
     }
 
+    /// Removes the check of type `T`, and returns it.
+    #[cfg(feature = "internal")]
+    pub fn take_check<T: Check>(&mut self) -> Option<T> {
+        self.observers.checks.as_mut()?.take()
+    }
+
     /// Starts recording events for [`World::events`] and [`World::next_event`]. Joining n nodes
     /// produces n² events.
     pub fn log_events(&mut self) {
@@ -190,6 +197,30 @@ impl World {
     fn record_network(&mut self, operation: NetworkChange) {
         self.network.disturbed = self.engine.now();
         self.observe(self.len(), What::Network(operation));
+    }
+
+    /// Records what the violation that a check is about to report concerns.
+    pub(crate) fn note_symptom(&self, symptom: Symptom) {
+        if self.observers.failure.is_none() {
+            self.set_symptom(Some(symptom));
+        }
+    }
+
+    pub(crate) fn set_symptom(&self, symptom: Option<Symptom>) {
+        self.observers.symptom.set(symptom);
+    }
+
+    pub(crate) fn symptom(&self) -> Option<Symptom> {
+        self.observers.symptom.get()
+    }
+
+    /// Lets a world that has failed go on, watched only by the check of this name.
+    pub(crate) fn go_on_with_only(&mut self, name: &str) {
+        if let Some(checks) = &mut self.observers.checks {
+            checks.keep_only(name);
+        }
+        self.observers.failure = None;
+        self.engine.halted = false;
     }
 
     /// Creates a failure with the current seed, time and trace hash, for your own assertions.

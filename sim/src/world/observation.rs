@@ -166,6 +166,18 @@ pub enum What<'a> {
     },
     /// The node rejected a command.
     Rejected(&'a CommandError),
+    /// A datagram reaches the node's host, which has yet to queue, drop or read it.
+    Arrived {
+        /// The index of the sender.
+        from: usize,
+        /// Its content.
+        bytes: &'a [u8],
+    },
+    /// The node begins to open a stream.
+    Dialled {
+        /// The destination.
+        to: SocketAddr,
+    },
 }
 
 /// A command or fault applied to a node.
@@ -200,6 +212,16 @@ pub enum Operation {
     SetBans,
 }
 
+impl Operation {
+    /// Returns `true` if it makes a healthy node unhealthy.
+    pub(crate) fn impairs(self) -> bool {
+        matches!(
+            self,
+            Self::Crash | Self::Pause | Self::Block | Self::Leave | Self::SetCpu
+        )
+    }
+}
+
 /// A change to the network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -229,6 +251,7 @@ impl What<'_> {
             Self::Streamed { .. } => Wants::STREAMS,
             Self::Asked { .. } | Self::Addressed { .. } | Self::Answered { .. } => Wants::QUERIES,
             Self::Datagram { .. } => Wants::DATAGRAMS,
+            Self::Arrived { .. } | Self::Dialled { .. } => Wants::TRANSIT,
             Self::Waits { .. } => Wants::WAITS,
             Self::Done(_) | Self::Network(_) => Wants::OPERATIONS,
         }
@@ -268,11 +291,13 @@ impl Wants {
     pub const QUERIES: Self = Self(64);
     /// [`What::Streamed`].
     pub const STREAMS: Self = Self(128);
-    /// Everything.
-    pub const ALL: Self = Self((1 << Self::KINDS) - 1);
+    /// [`What::Arrived`] and [`What::Dialled`].
+    pub const TRANSIT: Self = Self(1024);
+    /// Everything but [`TRANSIT`](Self::TRANSIT).
+    pub const ALL: Self = Self(((1 << Self::KINDS) - 1) & !Self::TRANSIT.0);
 
     /// The number of kinds, each of which has one bit.
-    pub(super) const KINDS: usize = 10;
+    pub(super) const KINDS: usize = 11;
 
     /// Returns the number of a single kind.
     #[inline]

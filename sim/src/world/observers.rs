@@ -1,13 +1,14 @@
 //! The observers of a world: its checks, the first failure, and the event log.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use serf_core::{Event, Instant};
 
-use super::Failure;
 use super::observation::Subject;
 use super::{Checks, What};
+use super::{Failure, Symptom};
 
 /// How often checks [sample](crate::check::Check::sample) the whole world.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,6 +32,8 @@ pub(super) struct Observers {
     pub(super) checks: Option<Box<Checks>>,
     /// The first violation. The world cannot continue after it.
     pub(super) failure: Option<Failure>,
+    /// What it is about. Checks set it, and have only a shared reference.
+    pub(super) symptom: Cell<Option<Symptom>>,
     /// Whether a member list may have changed since the views were last compared.
     pub(super) views_changed: bool,
     /// Whether a node or the network may have changed since the ground truth was last computed.
@@ -49,6 +52,7 @@ impl Observers {
         Self {
             checks: Some(Box::new(checks)),
             failure: None,
+            symptom: Cell::new(None),
             views_changed: true,
             truth_changed: false,
             subject: None,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serf_sim::chronicle::UpdateKind;
-use serf_sim::scenario::{Frame, Live, Trial};
+use serf_sim::scenario::{Builtin, Frame, Live, Trial};
 
 const CALM: &str = "lasts = \"1m\"\ncluster = { nodes = 30, joined = true }";
 
@@ -72,5 +72,24 @@ fn an_event_and_a_death_are_seen_hop_by_hop() {
         "of 29 to mark it as failed",
     ] {
         assert!(story.contains(part), "{part}: {story}");
+    }
+}
+
+#[test]
+fn the_additions_fit_every_built_in_scenario() {
+    for builtin in Builtin::all() {
+        let trial = builtin.trial();
+        let mut live = Live::start_trial(&trial, 1).unwrap();
+        live.run(Duration::from_millis(100)).unwrap();
+        live.event(0);
+        live.heal();
+        let added = live.additions(trial.faults.len(), trial.work.len());
+        let added = Vec::from_iter(added.iter().map(|(key, value)| (&**key, &**value)));
+        assert_eq!(
+            Trial::parse_with(builtin.toml, &added),
+            Ok(live.trial()),
+            "{}",
+            builtin.name
+        );
     }
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod broadcast;
+mod chains;
 mod checks;
 mod chronicle;
 mod detector;
@@ -31,3 +32,4 @@ mod scenario_files;
 mod scenarios;
 mod states;
 mod streams;
+mod verdicts;

@@ -191,3 +191,41 @@ fn the_model_of_hashicorps_agent_spreads_events_at_the_pace_of_gossip() {
     assert!((0.25..0.6).contains(&model), "{model}");
     assert!(latency(cluster) < 0.02);
 }
+
+#[test]
+fn named_members_scale_with_their_zones_and_keep_their_seeds() {
+    let mut text = "lasts = '1m'\ndeployment.seeds = ['host-10']\n".to_owned();
+    for (nth, zone) in "aabaabaabaac".chars().enumerate() {
+        text += &format!("[[member]]\nname = 'host-{nth}'\ntags.zone = '{zone}'\n");
+    }
+    for (nodes, wanted) in [("120", [80, 30, 10]), ("12", [8, 3, 1]), ("4", [2, 1, 1])] {
+        let trial = Trial::parse_with(&text, &[("cluster.nodes", nodes)]).unwrap();
+        let zones = trial.model().zones();
+        assert_eq!(
+            ["a", "b", "c"].map(|name| zones.iter().filter(|zone| *zone == name).count()),
+            wanted
+        );
+        assert_eq!(Trial::parse(&trial.to_toml()), Ok(trial));
+    }
+}
+
+#[test]
+fn the_model_of_hashicorps_agent_has_no_detection_time_however_it_is_selected() {
+    for preset in [
+        "config.preset = 'hashicorp'",
+        "variant = [{ nodes = 'all', preset = 'hashicorp' }]",
+        "member = [{ name = 'a', count = 4, preset = 'hashicorp' }]",
+    ] {
+        let text =
+            format!("lasts = '20s'\ncluster.nodes = 4\nfault = [{{ crash.nodes = 1 }}]\n{preset}");
+        let trace = |keys| Trial::parse_with(&text, keys).unwrap().run(1).trace;
+        assert_eq!(
+            trace(&[]),
+            trace(&[
+                ("config.detection_time", "3s"),
+                ("config.refusal_timeout", "1s")
+            ]),
+            "{preset}"
+        );
+    }
+}

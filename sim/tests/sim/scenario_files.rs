@@ -199,7 +199,8 @@ fn a_scenario_refuses_the_keys_that_it_cannot_hold() {
 fn shrinking_and_live_runs_see_the_whole_trial() {
     let trial = Trial::parse(BEYOND_THE_STRUCTS).unwrap();
     let recorded = Live::start_trial(&trial, 1).unwrap().trial();
-    assert_eq!(recorded.differences(&trial), ["lasts"]);
+    // Its work has an explicit end.
+    assert_eq!(recorded.differences(&trial), ["work"]);
 
     let small = trial.shrink(500, &mut |candidate| candidate.to_toml().contains("recur"));
     let small = small.model();

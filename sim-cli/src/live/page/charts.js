@@ -39,7 +39,7 @@ function drawWave(wave, shown) {
   const seen = times => times.filter(at => at <= shown).map(at => at - wave.from);
   const reached = seen(wave.reached), doubt = seen(wave.doubt);
   const event = wave.news === 'event', last = reached.at(-1) ?? 0;
-  $('news').textContent = `${event ? 'An event from' : 'Failure of'} node-${wave.about}`;
+  $('news').textContent = `${event ? 'An event from' : 'Failure of'} ${wave.name}`;
   const wide = Math.max(event ? 0.01 : 5, last * 1.15, Math.min(shown - wave.from, event ? 0.02 : 10));
   const x = at => Math.min(1, at / wide) * WIDTH;
   const y = count => BOTTOM - Math.min(1, count / Math.max(1, wave.all)) * HEIGHT;

@@ -61,7 +61,7 @@ async function open(link) {
   starting = false;
   if (!about) return;
   if (opened.about || !timeline.latest) {
-    timeline = new Timeline();
+    timeline = new Timeline(about.names);
     view.shown = about.at;
     panel.showCluster(about);
     pick(null);
@@ -140,7 +140,7 @@ async function act(command) {
 function pick(node) {
   view.picked = node;
   $('story').hidden = node === null;
-  $('who').textContent = `node-${node}`;
+  $('who').textContent = timeline.names[node] ?? '';
   $('lines').replaceChildren();
   tellStory();
 }

@@ -19,8 +19,8 @@ function trim(list, most) {
   if (list.length > most) list.splice(0, list.length >> 2);
 }
 
-function describe({ kind, value }) {
-  const nodes = value?.length === 1 ? `node-${value[0]}` : `${value?.length} nodes`;
+function describe({ kind, value }, names) {
+  const nodes = value?.length === 1 ? names[value[0]] : `${value?.length} nodes`;
   const texts = { crash: `Crash of ${nodes}`, start: `Restart of ${nodes}`, cut: `Partition of ${nodes}`, heal: 'Healing' };
   return texts[kind];
 }
@@ -38,6 +38,12 @@ export class Timeline {
   // The change that some views do not reflect yet, and the time of the last membership update.
   #unsettled = null;
   #updated = 0;
+  // The crashes that some node has yet to detect. Each is timed by itself, whatever happens meanwhile.
+  #crashes = [];
+
+  constructor(names = []) {
+    this.names = names;
+  }
 
   get latest() {
     return this.frames.at(-1);
@@ -52,10 +58,11 @@ export class Timeline {
       this.hops.push(hop);
       this.#follow(hop, frame);
     }
-    this.#settle(frame, hops);
+    this.#settle(frame);
+    this.#detect(frame);
     for (const [at, action] of actions) {
-      const what = describe(action);
-      if (what) this.#unsettled = { what, from: at };
+      const what = describe(action, this.names);
+      if (what && action.kind !== 'crash') this.#unsettled = { what, from: at };
       const half = Math.floor(frame.states.length / 2);
       const isHalf = action.kind === 'cut' && action.value.length === half && action.value.at(-1) === half - 1;
       if (isHalf || action.kind === 'heal') this.splits.push({ at, apart: isHalf });
@@ -76,7 +83,7 @@ export class Timeline {
 
   #follow(hop, frame) {
     const begin = news => this.waves.push({
-      news, about: hop.node, from: hop.at, all: frame.running, reached: [], doubt: [], holders: new Set(),
+      news, about: hop.node, name: this.names[hop.node], from: hop.at, all: frame.running, reached: [], doubt: [], holders: new Set(),
     });
     if (hop.news === 'event') {
       if (hop.from === null) begin('event');
@@ -86,7 +93,7 @@ export class Timeline {
       if (!wave) return;
       wave.holders.add(hop.node);
       if (wave.reached.push(hop.at) === wave.all) {
-        this.results.push({ what: `Event from node-${wave.about}`, from: wave.from, at: hop.at });
+        this.results.push({ what: `Event from ${wave.name}`, from: wave.from, at: hop.at });
       }
       return;
     }
@@ -95,19 +102,43 @@ export class Timeline {
       // The simulator reports in full only how the latest crash spreads.
       if (this.waves.at(-1)?.news === 'failed' && this.waves.at(-1).from === hop.at) this.waves.pop();
       begin('failed');
+      if (this.#crashes.at(-1)?.from !== hop.at) this.#crashes.push({ nodes: new Set(), from: hop.at });
+      this.#crashes.at(-1).nodes.add(hop.node);
+      // The time until all views are correct would now measure two faults.
+      this.#unsettled = { what: null, from: hop.at };
+    } else if (hop.news === 'started') {
+      // Later failures of this node are not those of its crash.
+      for (const wave of this.waves) wave.isOver ||= wave.about === hop.node;
+      this.#crashes = this.#crashes.filter(crash => !crash.nodes.has(hop.node));
     } else if (hop.news === 'failed' || hop.news === 'suspected') {
       const wave = this.waves.findLast(it => it.news === 'failed');
-      if (wave?.about === hop.about) (hop.news === 'failed' ? wave.reached : wave.doubt).push(hop.at);
+      if (wave?.about === hop.about && !wave.isOver && !wave.holders.has(hop.node)) {
+        (hop.news === 'failed' ? wave.reached : wave.doubt).push(hop.at);
+        if (hop.news === 'failed') wave.holders.add(hop.node);
+      }
+      const crash = this.#crashes.find(({ nodes }) => nodes.has(hop.about));
+      if (crash && hop.news === 'failed') crash.at = hop.at;
     }
   }
 
-  #settle(frame, hops) {
+  #detect(frame) {
+    this.#crashes = this.#crashes.filter(({ nodes, from, at }) => {
+      const value = [...nodes];
+      const isKnown = frame.agreeing === frame.running || value.every(node => frame.doubters[node] >= frame.running);
+      if (!isKnown || at === undefined) return true;
+      this.results.push({ what: describe({ kind: 'crash', value }, this.names), from, at });
+      for (const wave of this.waves) wave.isOver ||= nodes.has(wave.about);
+      return false;
+    });
+  }
+
+  #settle(frame) {
     if (frame.agreeing < frame.running) {
-      const from = hops.find(it => it.news === 'stopped')?.at ?? this.latest?.at ?? 0;
+      const from = this.latest?.at ?? 0;
       this.#unsettled ??= { what: 'Wrong views', from };
     } else if (this.#unsettled && frame.at >= this.#unsettled.from + SOON) {
       // Views that became correct without an update have nothing to measure.
-      if (this.#updated > this.#unsettled.from) this.results.push({ ...this.#unsettled, at: this.#updated });
+      if (this.#unsettled.what && this.#updated > this.#unsettled.from) this.results.push({ ...this.#unsettled, at: this.#updated });
       this.#unsettled = null;
     }
   }

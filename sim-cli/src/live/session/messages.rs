@@ -59,6 +59,8 @@ pub(crate) struct About {
     /// The scenarios that a link can name.
     pub(super) scenarios: Vec<String>,
     pub(crate) nodes: usize,
+    /// The name of each node.
+    pub(super) names: Vec<String>,
     /// As text, because JavaScript would round it.
     pub(crate) seed: String,
     /// The time in seconds, and the trace hash so far.

@@ -209,11 +209,15 @@ impl Session {
     }
 
     /// Keeps the hops that the page shows: events, crashes, the spread of the latest crash, and each
-    /// node's last update. A partition of 1,000 nodes has a million others.
+    /// node's last update and detection. A partition of 1,000 nodes has a million others.
     fn thin(&mut self, hops: &mut Vec<Hop>) {
         let mut last = vec![0; self.live.world().len()];
+        let mut last_detection = vec![None; last.len()];
         for (nth, hop) in hops.iter().enumerate() {
             last[hop.node] = nth;
+            if hop.news == UpdateKind::Failed {
+                last_detection[hop.about] = Some(nth);
+            }
             if hop.news == UpdateKind::Stopped {
                 self.crashed = Some(hop.node);
             }
@@ -222,6 +226,7 @@ impl Session {
             matches!(hop.news, UpdateKind::Event | UpdateKind::Stopped)
                 || Some(hop.about) == self.crashed
                 || last[hop.node] == *nth
+                || last_detection[hop.about] == Some(*nth)
         });
         *hops = shown.map(|(_, hop)| *hop).collect();
     }
@@ -289,11 +294,15 @@ impl Session {
         }
         let (latency, loss) = self.live.network();
         let params = self.live.params();
+        let world = self.live.world();
         About {
             scenario: name.clone(),
             description: self.description.clone(),
             scenarios,
-            nodes: self.live.world().len(),
+            nodes: world.len(),
+            names: (0..world.len())
+                .map(|node| world.name(node).to_string())
+                .collect(),
             seed,
             at: self.now.seconds(),
             trace: self.live.world().trace_hash().to_string(),

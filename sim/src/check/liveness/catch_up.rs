@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serf_core::Instant;
 
-use crate::check::{Ledger, Observation, Operation, Sent, Verdict, What};
+use crate::check::{Account, Ledger, NetworkChange, Observation, Operation, Sent, Verdict, What};
 use crate::node_set::NodeSet;
 use crate::world::World;
 
@@ -41,6 +41,8 @@ struct Return {
     events: Vec<usize>,
     /// True for a join with replay, false for a restart from a snapshot.
     replay: bool,
+    /// With an explicit deadline: the nodes that have been within its reach since.
+    reach: Option<NodeSet>,
 }
 
 impl CatchUp {
@@ -79,6 +81,13 @@ impl CatchUp {
                     self.declined.insert(node, past);
                 }
             }
+            What::Network(NetworkChange::Cut) => {
+                for pending in &mut self.pending {
+                    if let Some(reach) = &mut pending.reach {
+                        reach.intersect(&world.within_reach(pending.node));
+                    }
+                }
+            }
             // New events push old ones out of the replay of a node that is still joining.
             What::Sent { ltime, .. } => {
                 let oldest = ltime.before(world.params.event_buffer);
@@ -107,6 +116,7 @@ impl CatchUp {
                 at: seen.at,
                 events,
                 replay: after.is_none(),
+                reach: self.within.map(|_| seen.world.within_reach(seen.node)),
             });
         }
     }
@@ -115,30 +125,60 @@ impl CatchUp {
     pub(super) fn judge(&mut self, ledger: &Ledger, world: &World, converged: bool) -> Verdict {
         let is_due = |at| self.within.map_or(converged, |it| at + it < world.now());
         let due = self.pending.partition_point(|it| is_due(it.at));
-        for it in self.pending.drain(..due) {
-            let node = it.node;
-            let at = it.at;
-            let host = &world.hosts[it.node];
-            let interrupted = world.network.is_cut() || world.network.disturbed > at;
-            if !host.is_healthy() || host.disturbed > at || interrupted && self.within.is_some() {
-                continue;
-            }
-            self.returns += 1;
-            for event in it.events.iter().map(|&id| &ledger.events[id]) {
-                self.delivered += u64::from(event.delivered.contains(node));
-                self.missed += u64::from(event.missed.contains(node));
-                // The events can go down with the last peer that had them, or be out of reach.
-                let mut peers = established_peers(world, node, at);
-                let is_lost = !event.accounted_for(node) && !ledger.is_masked(world, event, node);
-                // An explicit deadline also covers the time to rejoin.
-                let is_in_reach = |it| self.within.is_some() || world.lists_alive(node, it);
-                let supplies = |it| event.delivered.contains(it) && is_in_reach(it);
-                if is_lost && peers.any(supplies) {
-                    bail!("node {node} came back at {at:?} and silently lost {event}");
-                }
+        for pending in Vec::from_iter(self.pending.drain(..due)) {
+            if let Some(event) = self.close(&pending, ledger, world) {
+                let Return { node, at, .. } = pending;
+                world.note_symptom(event.missing_at(node));
+                bail!("node {node} came back at {at:?} and silently lost {event}");
             }
         }
         Ok(())
+    }
+
+    /// Returns the past events of a run that has ended, including those of returns before their deadline.
+    pub(super) fn account(&self, ledger: &Ledger, world: &World) -> Account {
+        let mut account = Account::default();
+        let mut ended = self.clone();
+        for pending @ &Return { node, at, .. } in &self.pending {
+            if let Some((event, bound)) = ended.close(pending, ledger, world).zip(self.within) {
+                let found = format!("node {node} came back at {at:?} and lacks {event}");
+                account.add_unmet(at + bound, world.now(), found, Some(event.missing_at(node)));
+            }
+        }
+        account.met = ended.delivered;
+        account
+    }
+
+    /// Counts a return, and finds an event that the node could have, but has neither delivered nor reported.
+    fn close<'a>(
+        &mut self,
+        pending: &Return,
+        ledger: &'a Ledger,
+        world: &World,
+    ) -> Option<&'a Sent> {
+        let Return { node, at, .. } = *pending;
+        let host = &world.hosts[node];
+        if !host.is_healthy() || host.disturbed > at {
+            return None;
+        }
+        self.returns += 1;
+        // An explicit deadline also covers the time to rejoin.
+        let is_in_reach = |peer| match &pending.reach {
+            Some(reach) => reach.contains(peer),
+            None => world.lists_alive(node, peer),
+        };
+        pending
+            .events
+            .iter()
+            .map(|&id| &ledger.events[id])
+            .find(|event| {
+                self.delivered += u64::from(event.delivered.contains(node));
+                self.missed += u64::from(event.missed.contains(node));
+                let is_lost = !event.accounted_for(node) && !ledger.is_masked(world, event, node);
+                // The events can go down with the last peer that had them, or be out of reach.
+                let supplies = |peer| event.delivered.contains(peer) && is_in_reach(peer);
+                is_lost && established_peers(world, node, at).any(supplies)
+            })
     }
 }
 

@@ -7,7 +7,7 @@ use serf_core::snapshot::State;
 use serf_core::{Event, Instant, LamportTime, UserEvent};
 
 use super::catch_up::{CatchUp, SPREAD_TIME};
-use crate::check::{Check, Ledger, Observation, Phase, Receipt, Tally, Verdict, What};
+use crate::check::{Account, Check, Ledger, Observation, Phase, Receipt, Tally, Verdict, What};
 use crate::world::World;
 
 /// Checks the delivery guarantees of user events.
@@ -84,6 +84,10 @@ impl Delivery {
         &self.latencies
     }
 
+    pub(crate) fn catch_up_account(&self, world: &World) -> Account {
+        self.catch_up.account(&self.ledger, world)
+    }
+
     /// Returns the highest Lamport time that all connected nodes have seen by `now`.
     fn spread_time(&mut self, now: Instant) -> Option<LamportTime> {
         let recent = self.ledger.events[self.spread.0..].iter();
@@ -118,6 +122,7 @@ impl Delivery {
                 let late = |&it: &usize| !met(it) && bound_by(it) && is_peer(it);
                 if let Some(node) = event.lacking(world).find(late) {
                     let count = event.delivered.len();
+                    world.note_symptom(event.missing_at(node));
                     bail!("node {node} did not deliver {event} in {bound:?}; {count} nodes did");
                 }
                 self.latencies.push(event.latency());
@@ -150,6 +155,7 @@ impl Delivery {
             for node in owing.filter(|it| converged && overdue && liable(it)) {
                 let mut holders = event.chained.iter().filter(liable);
                 if let Some(holder) = holders.find(|&holder| world.lists_alive(node, holder)) {
+                    world.note_symptom(event.missing_at(node));
                     bail!("node {node} silently lost {event}, which node {holder} delivered");
                 }
             }

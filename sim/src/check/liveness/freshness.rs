@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serf_core::{Instant, StateScope};
 
-use crate::check::{Check, Observation, Tally, Verdict, What};
+use crate::check::{Account, Check, Observation, Tally, Verdict, What};
 use crate::world::World;
 
 /// Checks that each key-value write, or a later one of the same key, is visible within a deadline.
@@ -46,6 +46,26 @@ impl Freshness {
         }
     }
 
+    /// Returns the writes of a run that has ended, including those before their deadline.
+    pub(crate) fn account(&self, world: &World) -> Account {
+        let mut account = Account {
+            met: self.judged,
+            ..Account::default()
+        };
+        let mut rest = self.clone();
+        while let Some(at) = rest.pending.front().map(|write| write.at) {
+            let simultaneous = rest.pending.partition_point(|write| write.at == at);
+            for write in rest.pending.range(..simultaneous) {
+                match rest.judge(write, world) {
+                    Ok(judged) => account.met += u64::from(judged),
+                    Err(found) => account.add_unmet(at + self.deadline, world.now(), found, None),
+                }
+            }
+            rest.pending.drain(..simultaneous);
+        }
+        account
+    }
+
     /// Returns whether the write could be judged.
     fn judge(&self, write: &Write, world: &World) -> Result<bool, String> {
         let witness = |node| world.uses_native_wire(node) && world.hosts[node].started <= write.at;
@@ -54,7 +74,7 @@ impl Freshness {
         }
         let key = &write.key;
         let writer = write.writer;
-        let deadline = self.deadline;
+        let deadline = self.deadline.min(world.now().since(write.at));
         let same_key = |it: &&Write| it.owner == write.owner && it.key == *key;
         let accepted: Vec<&Write> = self.pending.iter().filter(same_key).collect();
         let expired = accepted.iter().filter_map(|it| it.expiry).min();

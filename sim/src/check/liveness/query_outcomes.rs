@@ -7,7 +7,7 @@ use regex::Regex;
 use serf_core::{Answer, Instant, Member, Name, Node, QueryKey, QueryParams, QuerySummary, Status};
 
 use crate::check::{Check, Observation, Phase, Tally, Verdict, What};
-use crate::world::World;
+use crate::world::{Symptom, World};
 
 /// The default timeout, in gossip intervals per decimal digit of the cluster size.
 const TIMEOUT_INTERVALS: u32 = 16;
@@ -141,6 +141,13 @@ impl Check for QueryOutcomes {
                 if open.requires_answers && world.phase() == Phase::Steady {
                     self.complete += 1;
                     if let Some(name) = open.silent.first() {
+                        if let Some(silent) = world.index_of(name) {
+                            world.note_symptom(Symptom::Response {
+                                requester: node,
+                                query,
+                                node: silent,
+                            });
+                        }
                         return Err(fail(format!("got no answer from {name} without any fault")));
                     }
                 }

@@ -9,7 +9,7 @@ use crate::check::{Check, Observation, Phase, Tally, Verdict, Wants, What};
 use crate::chronicle::{Excuse, Verdicts, cause};
 use crate::node_set::NodeSet;
 use crate::rows::Rows;
-use crate::world::World;
+use crate::world::{Symptom, World};
 
 /// For how long a fault explains a failure.
 const GRACE: Duration = Duration::from_secs(60);
@@ -99,12 +99,18 @@ impl Check for FalseFailures {
             return Ok(());
         }
         let cause = || cause(&change.cause);
+        let symptom = Symptom::FalseFailure {
+            observer: node,
+            at: seen.at,
+            member,
+        };
         // A former address has really failed.
         if !was_down
             && let Some(time) = self.reachability.throughout(world, node, member)
             && world.address_of(member) == change.member.addr()
         {
             self.total += 1;
+            world.note_symptom(symptom);
             bail!(
                 "node {node} failed {name}, which was reachable for {time:?}: {}",
                 cause()
@@ -117,6 +123,7 @@ impl Check for FalseFailures {
             self.counted.insert(member);
             self.total += 1;
             if self.strict {
+                world.note_symptom(symptom);
                 let why = excuse.unwrap_or(Excuse::None).as_str();
                 bail!("node {node} marks {name} as failed, {why}: {}", cause());
             }

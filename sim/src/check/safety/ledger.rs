@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::check::Observation;
 use crate::node_set::NodeSet;
-use crate::world::World;
+use crate::world::{Symptom, World};
 
 /// The number of gossiped events that a node keeps for repair.
 const REPAIRED_GOSSIP: usize = 512;
@@ -208,6 +208,16 @@ impl Ledger {
 }
 
 impl Sent {
+    /// Returns the symptom that a node lacks this event.
+    pub(crate) fn missing_at(&self, node: usize) -> Symptom {
+        Symptom::Event {
+            sender: self.sender,
+            at: self.at,
+            ltime: self.ltime,
+            node,
+        }
+    }
+
     /// Returns `true` if the node delivered the event or reported it as missed.
     pub(crate) fn accounted_for(&self, node: usize) -> bool {
         self.delivered.contains(node) || self.missed.contains(node)

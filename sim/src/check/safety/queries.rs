@@ -6,7 +6,7 @@ use std::time::Duration;
 use serf_core::{Answer, Instant, Name, QueryKey, QueryParams};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
-use crate::world::World;
+use crate::world::{Symptom, World};
 
 /// Checks that acks and responses arrive at most once, and only from nodes that the name filter
 /// includes.
@@ -130,9 +130,15 @@ impl Check for Queries {
             let responses = query.responded.iter();
             let took = responses.map(|(name, it)| (name, it.since(*at)));
             let in_time: BTreeMap<_, _> = took.filter(|it| it.1 <= bound).collect();
-            for peer in world.running().filter(bound_by).map(|it| world.name(it)) {
+            for node in world.running().filter(bound_by) {
+                let peer = world.name(node);
                 let acked = !query.params.request_ack || query.acked.contains(peer);
                 if query.addresses(peer) && !(acked && in_time.contains_key(peer)) {
+                    world.note_symptom(Symptom::Response {
+                        requester,
+                        query: key,
+                        node,
+                    });
                     bail!("{peer} did not answer {name:?} of node {requester} within {bound:?}");
                 }
             }

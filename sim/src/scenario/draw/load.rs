@@ -47,6 +47,7 @@ impl Model {
         scenario.cluster.region_tags = scenario.network.regions.is_some() && !draw.one_in(3);
         scenario.expect.audit = true;
         scenario.expect.recovers = true;
+        scenario.expect.lenient = true;
         scenario.deployment = operations.deployment();
         scale.detection_time(&mut scenario);
         scale.variants(&mut scenario);

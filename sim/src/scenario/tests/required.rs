@@ -85,11 +85,13 @@ fn convergence_is_not_reported_at_a_crash_and_later_divergence_is() {
         let found = trial.required(&report).swap_remove(0).found;
         (report, found)
     };
-    let (crash, _) = run("[[fault]]\ncrash.nodes = \"0..4\"");
+    let (crash, found) = run("[[fault]]\ncrash.nodes = \"0..4\"");
     assert!(crash.converged_after > Some(1.0), "{crash:?}");
+    assert!(found.starts_with("after"), "{found}");
     let deaf = "[[fault]]\nnarrow = { nodes = 7, bytes_per_second = 30, queue = 600 }";
-    let (_, found) = run(deaf);
-    assert!(found.contains("and wrong again for"), "{found}");
+    let trial = Trial::parse(&format!("{calm}{deaf}")).expect("it is valid");
+    let wrong = trial.run(0).failure.expect("the views stay wrong");
+    assert!(wrong.found.contains("wrong again for 60s"), "{wrong:?}");
 }
 
 #[test]

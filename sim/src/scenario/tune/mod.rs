@@ -6,11 +6,13 @@
 //!
 //! - `strata`: the pauses of a scenario by duration, and their rates
 //! - `bench`, `round`: the experiments with silent hosts and provoked suspicions; those with pauses
+//! - `rare`: trials of the other recurring faults, where the rounds have too few of them
 //! - `watch`: records each suspicion and its outcome
 //! - `estimate`: probabilities and their confidence bounds
 
 mod bench;
 mod estimate;
+mod rare;
 mod round;
 mod strata;
 mod watch;
@@ -105,7 +107,9 @@ pub fn assess(
     let trial = &trial.model();
     let mut bench = Bench::new(trial, seed, goes_on);
     let silence = bench.silence_hosts()?;
-    let mut strata = Stratum::all(trial, seed, silence.surely_fatal());
+    let all = Stratum::all(trial, seed, silence.surely_fatal()).into_iter();
+    let (mut strata, mut rare): (Vec<_>, Vec<_>) =
+        all.partition(|stratum| stratum.fault.pause.is_some());
     let mut others = Others::default();
     let mut round = Round {
         length: FIRST_ROUND,
@@ -123,6 +127,13 @@ pub fn assess(
         let rate = assessment.failures_per_week;
         let budget = budget(goal, rate);
         if bench.work() >= budget && (rounds >= 2 || is_rough_count(goal, rate)) {
+            rare.retain(|stratum| stratum.is_rare_in(others.seconds));
+            // A setting that is not safe stays so. Faults without trials then only raise its upper bound.
+            for stratum in rare.iter_mut().filter(|_| rate.low <= goal.per_week) {
+                bench.try_alone(stratum, &silence)?;
+            }
+            strata.extend(rare);
+            let assessment = summary(&silence, &strata, &others);
             return Ok(Some(assessment).filter(|_| !bench.is_stopped()));
         }
         for (stratum, cause) in strata.iter_mut().zip(&assessment.causes) {

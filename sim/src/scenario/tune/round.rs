@@ -159,7 +159,7 @@ fn cause_of<'a>(suspicion: &Suspicion, pauses: &'a mut Pauses) -> Option<&'a mut
     (suspicion.began <= end + AFTERMATH).then_some(pause)
 }
 
-fn worse(one: Option<Outcome>, other: Outcome) -> Outcome {
+pub(super) fn worse(one: Option<Outcome>, other: Outcome) -> Outcome {
     match (one, other) {
         (Some(Outcome::Failed), _) => Outcome::Failed,
         (Some(Outcome::Refuted(one)), Outcome::Refuted(other)) => Outcome::Refuted(one.min(other)),

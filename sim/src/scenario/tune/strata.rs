@@ -1,4 +1,4 @@
-//! Divides the recurring pauses of a scenario by duration, so that the rare, long ones can be tried more
+//! Divides the recurring faults of a scenario by duration, so that the rare, long ones can be tried more
 //! often than they occur.
 
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::Cause;
 use super::estimate::{Basis, Bounds, Sample, WEEK};
 use crate::rng::unit;
 use crate::scenario::Times;
-use crate::scenario::model::Model;
+use crate::scenario::model::{Fault, Model};
 use crate::scenario::plan::draws;
 
 /// Durations that differ by less than this factor stay in one stratum.
@@ -21,15 +21,19 @@ const NEGLIGIBLE: f64 = 0.01;
 /// A stratum whose uncertainty is below this share of the result occurs only at its true rate.
 const INSIGNIFICANT: f64 = 0.1;
 
+/// With fewer occurrences than this, a fault needs trials of its own.
+const ENOUGH: f64 = 30.0;
+
 /// Limits on the added pauses, so that they stay independent: the mean number at a time, the share of
 /// a node's time, and the seconds in which a node's health score recovers.
 const MOST_AT_ONCE: f64 = 16.0;
 const MOST_OF_THE_TIME: f64 = 0.025;
 const LEAST_GAP: f64 = 120.0;
 
-/// The pauses of one `[[fault]]` within a range of durations.
+/// The occurrences of one `[[fault]]` within a range of durations.
 #[derive(Debug, Clone)]
 pub(super) struct Stratum {
+    pub(super) fault: Fault,
     pub(super) nodes: Vec<usize>,
     pub(super) sample: Sample,
     /// Whether it is injected more often than it occurs.
@@ -45,15 +49,16 @@ pub(super) struct Stratum {
 }
 
 impl Stratum {
-    /// Returns the strata of all recurring pauses. Each has a tenth of the pauses of the one before.
+    /// Returns the strata of all recurring faults. Each has a tenth of the occurrences of the one before.
     pub(super) fn all(trial: &Model, seed: u64, limit: Duration) -> Vec<Self> {
         let mut all = Vec::new();
         for fault in &trial.faults {
-            let (Some(recur), Some(pause)) = (&fault.recur, &fault.pause) else {
+            let Some(recur) = &fault.recur else {
                 continue;
             };
-            let count = trial.cluster.nodes;
-            let nodes = pause.nodes.pick(count, &mut draws(seed, fault));
+            let nodes = fault
+                .targets()
+                .pick(trial.cluster.nodes, &mut draws(seed, fault));
             let per_week = recur.rate() * nodes.len() as f64 * WEEK;
             let duration = |share| recur.lasts.exceeded_by(share).min(limit);
             let mut from_share = 1.0;
@@ -62,6 +67,7 @@ impl Stratum {
                 let is_last = is_alike || per_week * from_share <= NEGLIGIBLE;
                 let to_share = if is_last { 0.0 } else { from_share / 10.0 };
                 all.push(Self {
+                    fault: fault.clone(),
                     nodes: nodes.clone(),
                     sample: Sample::default(),
                     needs_trials: false,
@@ -96,6 +102,13 @@ impl Stratum {
         let of_the_time = MOST_OF_THE_TIME.min(MOST_AT_ONCE / self.nodes.len() as f64);
         let most = (of_the_time / seconds).min(1.0 / LEAST_GAP);
         self.rate.max(most / needy as f64)
+    }
+
+    /// Returns `true` if so many simulated seconds have too few whole occurrences to tell their effect.
+    pub(super) fn is_rare_in(&self, seconds: f64) -> bool {
+        let expected = self.rate * self.nodes.len() as f64 * seconds;
+        // The end of a round cuts an occurrence short.
+        expected < ENOUGH || self.duration(1.0).as_secs_f64() * 10.0 > seconds
     }
 
     pub(super) fn draw_duration(&self, rng: &mut ChaCha8Rng) -> Duration {
@@ -136,12 +149,16 @@ impl Stratum {
         let seconds = |share| self.lasts.exceeded_by(share).as_secs_f64();
         let (shortest, longest) = (seconds(self.from_share), seconds(self.to_share));
         let is_open = self.to_share == 0.0 && matches!(self.lasts, Times::LogNormal { .. });
+        let kind = match self.fault.kind() {
+            "pause" => "pauses".to_owned(),
+            other => format!("`{other}` faults"),
+        };
         let what = if shortest == longest {
-            format!("pauses of {shortest:.2} s")
+            format!("{kind} of {shortest:.2} s")
         } else if is_open {
-            format!("pauses of over {shortest:.2} s")
+            format!("{kind} of over {shortest:.2} s")
         } else {
-            format!("pauses of {shortest:.2} to {longest:.2} s")
+            format!("{kind} of {shortest:.2} to {longest:.2} s")
         };
         let occurs_per_week = self.rate * self.nodes.len() as f64 * WEEK;
         Cause {

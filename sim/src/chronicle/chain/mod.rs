@@ -1,0 +1,154 @@
+//! The chain of messages behind a late event, a missing response or a false failure.
+//!
+//! A run repeats exactly, so a second run records the messages that concern the symptom of the first.
+//!
+//! - `dissect`: what a packet contains
+//! - `relevance`: whether that concerns the symptom
+//! - `obstacle`: what dropped or delayed it
+//! - `recording`: the check that collects such packets
+//! - `select`: the few of them that explain the symptom
+
+mod dissect;
+mod obstacle;
+mod recording;
+mod relevance;
+mod select;
+
+use std::collections::BTreeMap;
+
+pub(crate) use obstacle::Obstacle;
+pub(crate) use recording::Recording;
+
+/// The most steps of a chain. Those in the middle give way.
+const MAX_STEPS: usize = 40;
+
+/// What follows the name of a message that its sender repeats.
+const AGAIN: &str = " again";
+
+/// The messages that led to a failure, and those that ended it.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Chain {
+    /// What the chain follows, such as `the event "deploy" from web-1 to db-2`.
+    pub title: String,
+    /// The steps, in order.
+    pub steps: Vec<Step>,
+    /// The number of messages that were left out for brevity.
+    pub omitted: usize,
+    /// The names of the nodes, by index.
+    pub names: BTreeMap<usize, String>,
+    /// The indices of the scenario's faults that touched a step.
+    pub faults: Vec<usize>,
+}
+
+/// A message, or something that happened at one node. Times are seconds since the world began.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Step {
+    /// When it happened, or the message was sent.
+    pub at: f64,
+    /// The node, or the sender.
+    pub node: usize,
+    /// The receiver of a message.
+    pub to: Option<usize>,
+    /// What happened, or what the message is.
+    pub what: String,
+    /// Whether the message was dropped.
+    pub is_lost: bool,
+    /// When the message reached the receiver's host, if that is known.
+    pub(crate) arrived: Option<f64>,
+    pub(crate) obstacle: Option<Obstacle>,
+    /// How many more such messages met the same obstacle, and when the last was sent.
+    repeats: Option<(usize, f64)>,
+}
+
+impl Step {
+    pub(crate) fn note(at: f64, node: usize, what: impl Into<String>) -> Self {
+        Self {
+            at,
+            node,
+            what: what.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns `true` if something dropped or delayed the message.
+    #[must_use]
+    pub fn is_hindered(&self) -> bool {
+        self.obstacle.is_some()
+    }
+
+    /// Describes what became of a message.
+    #[must_use]
+    pub fn fate(&self) -> String {
+        let fate = match (self.obstacle, self.arrived) {
+            (Some(obstacle), _) if self.is_lost => format!("dropped: {obstacle}"),
+            (Some(obstacle), _) => format!("delayed: {obstacle}"),
+            (None, Some(at)) => format!("arrives after {:.1} ms", (at - self.at) * 1e3),
+            (None, None) => "sent".to_owned(),
+        };
+        match self.repeats {
+            Some((count, until)) => format!("{fate}; {count} more until {until:.3} s"),
+            None => fate,
+        }
+    }
+
+    fn is_repeat_of(&self, other: &Self) -> bool {
+        let key = |step: &Self| (step.node, step.to, step.obstacle, step.is_lost);
+        self.is_hindered()
+            && key(self) == key(other)
+            && self.what.trim_end_matches(AGAIN) == other.what.trim_end_matches(AGAIN)
+    }
+}
+
+impl Chain {
+    /// Sorts the steps, merges repeated attempts, and bounds the length.
+    pub(crate) fn condense(&mut self) {
+        self.steps.sort_by(|one, other| one.at.total_cmp(&other.at));
+        for step in std::mem::take(&mut self.steps) {
+            match self.steps.iter_mut().find(|first| step.is_repeat_of(first)) {
+                Some(first) => {
+                    let count = first.repeats.map_or(0, |(count, _)| count);
+                    first.repeats = Some((count + 1, step.at));
+                }
+                None => self.steps.push(step),
+            }
+        }
+        if self.steps.len() > MAX_STEPS {
+            let middle = MAX_STEPS / 2..self.steps.len() - MAX_STEPS / 2;
+            self.omitted += self
+                .steps
+                .extract_if(middle, |step| step.to.is_some())
+                .count();
+        }
+    }
+
+    /// Returns the chain as lines for a terminal.
+    #[must_use]
+    pub fn lines(&self) -> Vec<String> {
+        let mut lines = vec![format!("{}:", self.title)];
+        for step in &self.steps {
+            let Step { at, what, .. } = step;
+            let node = &self.names[&step.node];
+            lines.push(match step.to {
+                Some(to) => {
+                    let arrow = if step.is_lost { "-x" } else { "->" };
+                    format!(
+                        "{at:>9.3} s  {node} {arrow} {}  {what}, {}",
+                        self.names[&to],
+                        step.fate()
+                    )
+                }
+                None => format!("{at:>9.3} s  {node} {what}"),
+            });
+        }
+        if self.omitted > 0 {
+            lines.push(format!("{} more messages are left out", self.omitted));
+        }
+        // The names of an exported cluster are remote input.
+        lines
+            .iter()
+            .map(|line| line.replace(char::is_control, "?"))
+            .collect()
+    }
+}

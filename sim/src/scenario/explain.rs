@@ -1,0 +1,141 @@
+//! Explains a failure: runs its seed again, and finds the faults that touched its chain of messages.
+
+use std::time::Duration;
+
+use super::model::{Fault, Model};
+use super::plan::draws;
+use super::{Nodes, Report};
+use crate::chronicle::chain::{Chain, Obstacle, Recording, Step};
+use crate::world::{Symptom, World};
+
+/// For how many seconds after the failure a missing message is awaited.
+const PATIENCE: u32 = 60;
+
+impl Model {
+    /// Returns the messages behind a late or lost event, a missing response or a false failure.
+    ///
+    /// `report` and `world` are those of the failed run, which this repeats. It returns `None` for any
+    /// other result, and once `goes_on` returns `false`.
+    pub fn explain(
+        &self,
+        report: &Report,
+        world: World,
+        goes_on: &mut dyn FnMut() -> bool,
+    ) -> Option<Chain> {
+        let failed_at = report.failure.as_ref()?.at;
+        let symptom = world.symptom()?;
+        drop(world);
+        let recording = Box::new(Recording::new(symptom));
+        let (_, mut world) = self.run_observed(report.seed, vec![recording], &mut |progress| {
+            report.began_at + progress.passed.as_secs_f64() <= failed_at && goes_on()
+        });
+        world.go_on_with_only(Recording::NAME);
+        for _ in 0..PATIENCE {
+            if !goes_on() {
+                return None;
+            }
+            if world.find_check::<Recording>()?.is_complete() {
+                break;
+            }
+            world.run_for(Duration::from_secs(1)).ok()?;
+        }
+
+        let mut chain = world.find_check::<Recording>()?.chain(&world);
+        for (nth, fault) in self.faults.iter().enumerate() {
+            let extent = Extent::of(fault, report);
+            // What happened after the failure has not caused it.
+            let mut steps = chain.steps.iter().filter(|step| step.at <= failed_at);
+            if steps.any(|step| extent.touches(step, symptom)) {
+                chain.faults.push(nth);
+            }
+        }
+        if let Symptom::Event { node, .. } | Symptom::Response { node, .. } = symptom {
+            chain.steps.push(Step::note(failed_at, node, "is overdue"));
+        }
+        chain.condense();
+        Some(chain)
+    }
+}
+
+/// When and where a fault is in effect.
+struct Extent<'a> {
+    fault: &'a Fault,
+    from: f64,
+    until: f64,
+    /// The nodes of each of its selections, as the seed draws them.
+    selections: Vec<Vec<usize>>,
+}
+
+impl<'a> Extent<'a> {
+    fn of(fault: &'a Fault, report: &Report) -> Self {
+        let count = report.nodes;
+        let rng = &mut draws(report.seed, fault);
+        let mut copy = fault.clone();
+        let all: Vec<&mut Nodes> = copy.nodes_mut();
+        // A random side avoids the nodes of the other one.
+        let mut taken = all
+            .iter()
+            .filter(|nodes| !nodes.is_all())
+            .find_map(|nodes| nodes.fixed(count))
+            .unwrap_or_default();
+        let selections = all.iter().map(|nodes| {
+            let picked = nodes.pick_beside(&taken, count, rng);
+            if !nodes.is_all() {
+                taken.clone_from(&picked);
+            }
+            picked
+        });
+        // The margin covers the rounding of seconds.
+        let time = |since: Duration| report.began_at + since.as_secs_f64();
+        Self {
+            fault,
+            from: time(fault.at.0) - 1e-9,
+            until: fault
+                .end(count)
+                .filter(|_| !fault.is_momentary())
+                .map_or(f64::MAX, time)
+                + 1e-9,
+            selections: selections.collect(),
+        }
+    }
+
+    fn includes(&self, node: usize) -> bool {
+        self.selections.iter().any(|nodes| nodes.contains(&node))
+    }
+
+    /// Returns `true` if a message goes from one of its sides to the other.
+    fn separates(&self, step: &Step) -> bool {
+        let leads = |from, to| match &self.selections[..] {
+            [side] => side.contains(&from) && !side.contains(&to),
+            [side, other] => side.contains(&from) && other.contains(&to),
+            _ => false,
+        };
+        // A recurring fault strikes each node of its side alone.
+        let is_alone = self.fault.recur.is_some() && self.includes(step.node);
+        step.to
+            .is_some_and(|to| is_alone || leads(step.node, to) || leads(to, step.node))
+    }
+
+    fn touches(&self, step: &Step, symptom: Symptom) -> bool {
+        if step.arrived.unwrap_or(step.at) < self.from || step.at > self.until {
+            return false;
+        }
+        match (self.fault.kind(), step.obstacle) {
+            (
+                "crash" | "power_off" | "leave" | "restart" | "move" | "rename",
+                Some(Obstacle::Down(node)),
+            )
+            | ("pause" | "stutter", Some(Obstacle::Paused(node)))
+            | ("block", Some(Obstacle::Blocked(node)))
+            | ("slow", Some(Obstacle::Slow(node))) => self.includes(node),
+            ("narrow", Some(Obstacle::Bandwidth)) => self.includes(step.node),
+            ("keys" | "rotate", Some(Obstacle::Key)) => true,
+            ("partition", Some(Obstacle::Partition)) | ("link", _) => self.separates(step),
+            ("network", _) => step.to.is_some(),
+            ("drift" | "slander", _) => {
+                matches!(symptom, Symptom::FalseFailure { observer, member, .. } if self.includes(observer) || self.includes(member))
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Minimises a failing scenario.
+//!
+//! - `keys`: every key and entry of the file, and the scenario without it
+//! - `reduction`: fewer nodes, and less time
+
+mod keys;
+mod reduction;
+
+use std::time::Duration;
+
+use self::reduction::Reduction;
+use super::Report;
+use super::model::Model;
+
+impl Model {
+    /// Minimises a failing scenario, calling `fails` at most `limit` times. Returns the smallest one
+    /// that was found, and the number of candidates that were tried.
+    ///
+    /// It removes keys, entries, nodes and time, and never makes a run longer. It keeps the causes of the
+    /// failure: if the original passes without one of its [conditions](Self::conditions), or without its
+    /// faults, then so does the result. Expectations keep enough time, so that none fails trivially.
+    pub fn shrink(&self, limit: usize, fails: &mut dyn FnMut(&Self) -> bool) -> (Self, usize) {
+        let mut tries = Tries {
+            fails,
+            tried: 0,
+            passed: Vec::new(),
+            limit,
+        };
+        let mut causes = self.conditions();
+        causes.push("fault".to_owned());
+        causes.retain(|key| self.without(key).and_then(|less| tries.fails(&less)) == Some(false));
+
+        let mut best = self.clone();
+        let mut reductions = Reduction::all(&best);
+        let mut next = 0;
+        let mut in_vain = 0;
+        // After a success it goes on from the same place, because the earlier reductions have just failed.
+        while in_vain < reductions.len() && tries.tried < limit {
+            next %= reductions.len();
+            let candidate = reductions[next].of(&best);
+            match candidate.filter(|candidate| tries.fails_because(candidate, &causes)) {
+                Some(smaller) => {
+                    best = smaller;
+                    reductions = Reduction::all(&best);
+                    in_vain = 0;
+                }
+                None => {
+                    next += 1;
+                    in_vain += 1;
+                }
+            }
+        }
+        (best, tries.tried)
+    }
+
+    /// Minimises the scenario of a failed run, for as long as it fails in the same way.
+    ///
+    /// Any change gives a seed another run, so a candidate gets `other_seeds` more chances. The result
+    /// ends soon after its failure. `run` runs a seed, and returns `None` to give up.
+    ///
+    /// Returns the scenario with its seed set, its report, and the number of candidates.
+    pub fn shrink_failure(
+        &self,
+        failed: &Report,
+        limit: usize,
+        other_seeds: u64,
+        run: &mut dyn FnMut(&Self, u64) -> Option<Report>,
+    ) -> (Self, Report, usize) {
+        let mut seeds = Vec::from_iter((0..=other_seeds).map(|nth| failed.seed.wrapping_add(nth)));
+        let mut failure_of = |candidate: &Self| {
+            for nth in 0..seeds.len() {
+                let report = run(candidate, seeds[nth])?;
+                if kind(&report) == kind(failed) {
+                    seeds.swap(0, nth);
+                    return Some(report);
+                }
+            }
+            None
+        };
+        let mut failures = Vec::new();
+        let (mut best, mut tried) = self.shrink(limit, &mut |candidate| {
+            let report = failure_of(candidate);
+            report
+                .map(|report| failures.push((candidate.clone(), report)))
+                .is_some()
+        });
+        let own = failures
+            .into_iter()
+            .rfind(|(candidate, _)| *candidate == best);
+        let mut report = own.map_or_else(|| failed.clone(), |(_, report)| report);
+
+        let at = report
+            .failure
+            .as_ref()
+            .map_or(0.0, |wrong| wrong.at - report.began_at);
+        for margin in [1, 5, 30] {
+            let end = Duration::from_secs(at.ceil() as u64 + margin);
+            let Some(shorter) = Reduction::EndAt(end).of(&best) else {
+                continue;
+            };
+            tried += 1;
+            if let Some(again) = failure_of(&shorter) {
+                best = shorter;
+                report = again;
+                break;
+            }
+        }
+        best.seed = report.seed;
+        (best, report, tried)
+    }
+}
+
+/// Returns the expectation that failed, without its numbers, which change as the scenario shrinks.
+fn kind(report: &Report) -> Option<String> {
+    let expected = &report.failure.as_ref()?.expected;
+    Some(
+        expected
+            .chars()
+            .filter(|letter| letter.is_alphabetic())
+            .collect(),
+    )
+}
+
+/// Runs candidates, up to a limit.
+struct Tries<'a> {
+    fails: &'a mut dyn FnMut(&Model) -> bool,
+    tried: usize,
+    /// The candidates that did not fail. Many reductions lead to the same one.
+    passed: Vec<Model>,
+    limit: usize,
+}
+
+impl Tries<'_> {
+    /// Returns `None` if the scenario is invalid, or no try is left.
+    fn fails(&mut self, scenario: &Model) -> Option<bool> {
+        if self.passed.contains(scenario) {
+            return Some(false);
+        }
+        if self.tried >= self.limit || scenario.validate().is_err() {
+            return None;
+        }
+        self.tried += 1;
+        let fails = (self.fails)(scenario);
+        if !fails {
+            self.passed.push(scenario.clone());
+        }
+        Some(fails)
+    }
+
+    /// Returns `true` if the scenario fails, and needs each of the causes for that.
+    fn fails_because(&mut self, scenario: &Model, causes: &[String]) -> bool {
+        let others: Option<Vec<_>> = causes.iter().map(|key| scenario.without(key)).collect();
+        others.is_some_and(|others| {
+            self.fails(scenario) == Some(true)
+                && others
+                    .iter()
+                    .all(|less| less.validate().is_err() || self.fails(less) == Some(false))
+        })
+    }
+}

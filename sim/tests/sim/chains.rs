@@ -1,0 +1,76 @@
+//! A failure shows its chain of messages, and names only the faults that touched it.
+
+use serf_sim::chronicle::Chain;
+use serf_sim::scenario::model::Model;
+
+const EVENTS: &str = "work = [{ from = '20s', until = '25s', every = '1s', event.nodes = 0 }]
+    expect.delivered_to_all_within = '15ms'";
+
+/// Returns the chain of a scenario that fails, and its text.
+fn explained(nodes: usize, keys: &str) -> (Chain, String) {
+    let text = format!("lasts = '40s'\ncluster.nodes = {nodes}\ncluster.joined = true\n{keys}");
+    let model = Model::parse_with(&text, &[]).unwrap();
+    let (report, world) = model.run_observed(1, Vec::new(), &mut |_| true);
+    let chain = model
+        .explain(&report, world, &mut || true)
+        .unwrap_or_else(|| panic!("{report}"));
+    let text = chain.lines().join("\n");
+    (chain, text)
+}
+
+#[test]
+fn a_late_event_shows_the_lost_copy_and_not_an_earlier_fault() {
+    for keys in [
+        "",
+        "cluster.keys = ['secret']\ngroup = [{ nodes = 'all', label = 'ours' }]",
+    ] {
+        let faults = "network.loss = 0.2\nfault = [{ at = '1s', crash.nodes = 9 }]";
+        let (chain, text) = explained(10, &format!("{faults}\n{keys}\n{EVENTS}"));
+        assert!(
+            text.contains("event, dropped: packet loss") && text.contains("delivers the event"),
+            "{text}"
+        );
+        assert!(chain.faults.is_empty(), "{text}");
+    }
+}
+
+#[test]
+fn a_dead_relay_is_found_among_many_nodes() {
+    let faults = "fault = [{ at = '19999ms', power_off.nodes = '1..9' }, { at = '19999ms', pause.nodes = 150 }]";
+    let (chain, text) = explained(200, &format!("{faults}\n{EVENTS}"));
+    assert!(text.contains("dropped: the receiver is down"), "{text}");
+    assert!(chain.faults == [0] && chain.names.len() <= 10, "{text}");
+}
+
+#[test]
+fn a_missing_response_shows_the_link_that_dropped_it() {
+    for wires in ["auto", "memberlist"] {
+        let (chain, text) = explained(4, &format!(
+            "config.wires = '{wires}'
+             fault = [{{ at = '19900ms', for = '2s', link = {{ side = 3, one_way = true, loss = 1 }} }}, {{ at = '20s', query.nodes = 0 }}]
+             expect.answered_by_all_within = '1s'"
+        ));
+        assert!(
+            text.contains("node-3 -x node-0  response, dropped: packet loss"),
+            "{text}"
+        );
+        assert_eq!(chain.faults, [0], "{text}");
+    }
+}
+
+#[test]
+fn a_false_failure_shows_the_probes_that_a_partition_dropped() {
+    for nodes in [8, 60] {
+        let (chain, text) = explained(nodes, "expect.taken_for_failed = 0
+            fault = [{ at = '1s', for = '100ms', partition.side = 1 }, { at = '20s', partition.side = 'any 1' }]");
+        for wanted in [
+            "ping, dropped: a partition",
+            "probe request",
+            "suspects",
+            "marks",
+        ] {
+            assert!(text.contains(wanted), "{text}");
+        }
+        assert_eq!(chain.faults, [1], "{text}");
+    }
+}
