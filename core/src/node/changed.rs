@@ -317,6 +317,12 @@ impl Node {
             Role::Direct(message) => self.direct.on_result(message, result, &mut self.cx),
             Role::Ping { seq, target, .. } => {
                 self.detector.on_stream_ping_done(seq, result.is_ok());
+                if result.is_ok()
+                    && let Some(slot) = self.members.table().find((&target).into())
+                {
+                    self.paths
+                        .on_indirect_answer(slot, &self.members, &mut self.cx);
+                }
                 if result == Err(StreamFailure::Refused) {
                     let Self { cx, members, .. } = self;
                     members.on_refusal(&target, cx);

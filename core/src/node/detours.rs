@@ -24,7 +24,7 @@ impl Node {
         } = self;
         for silent in broadcast.on_timer(members, cx) {
             if (paths.is_partitioned() || silent.timeouts >= TIMEOUTS_BEFORE_SEARCH)
-                && paths.has_room_to_search(silent.addr)
+                && paths.has_room_to_search(silent.addr, cx)
                 && let Some(slot) = broadcast.slot_of(&silent, members)
             {
                 paths.on_link_timeout(slot, members, cx);

@@ -83,7 +83,8 @@ impl Node {
         self.transport.envelope.put_back(copy);
     }
 
-    #[inline(always)]
+    // Each copy of this function would hold the whole dispatch of messages.
+    #[inline(never)]
     fn read_packet(&mut self, from: SocketAddr, bytes: &[u8]) {
         let mut messages = match read_packet(bytes) {
             Ok(messages) if self.cx.params.wires.include(Wire::Native) => messages,
@@ -362,7 +363,9 @@ impl Node {
                     self.push_pull.exchange_soon(&mut self.cx);
                 }
             }
-            Acked::Indirect { stream } => {
+            Acked::Indirect { slot, stream } => {
+                self.paths
+                    .on_indirect_answer(slot, &self.members, &mut self.cx);
                 if let Some(stream) = stream {
                     self.transport.streams.abandon(stream, &mut self.cx);
                 }

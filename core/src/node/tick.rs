@@ -132,8 +132,11 @@ impl Node {
                 .envelope
                 .on_probe_timeout(target.profile.addr, cx);
         }
-        if let Some(target) = self.detector.target() {
-            self.paths.on_probe_timeout(target, members, cx);
+        // Unless there is a sign of a partition, the member is probably pausing, and a search would be wasted.
+        if self.paths.has_detours()
+            && let Some(target) = self.detector.target()
+        {
+            self.paths.on_silent(target, members, cx);
         }
         if let Some((seq, member)) = self.detector.ask_helpers(members, cx) {
             let stream = self.transport.streams.ping(seq, &member, cx);
@@ -146,13 +149,20 @@ impl Node {
         self.close_probe_stream();
         let may_wait = self.uses_batches();
         let Self { cx, members, .. } = self;
+        if self.detector.misses_nacks()
+            && let Some(target) = self.detector.target()
+        {
+            self.paths.on_silent(target, members, cx);
+        }
         if let Some(silent) = self.detector.end_probe(may_wait, members, cx) {
+            self.search_before_suspicion(silent);
             self.suspect(silent);
         }
     }
 
     fn suspect_overdue(&mut self) {
         while let Some(silent) = self.detector.expire_overdue(&self.members, &mut self.cx) {
+            self.search_before_suspicion(silent);
             self.suspect(silent);
         }
     }
@@ -166,6 +176,13 @@ impl Node {
                 overdue_for: Duration::ZERO,
             });
             self.members.hasten_suspicion(slot, &mut self.cx);
+        }
+    }
+
+    fn search_before_suspicion(&mut self, silent: Silent) {
+        if !silent.refused {
+            self.paths
+                .on_silent(silent.slot, &self.members, &mut self.cx);
         }
     }
 

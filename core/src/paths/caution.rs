@@ -1,7 +1,8 @@
-//! Holds searches back on a network that is only slow or lossy.
+//! Holds searches back where they are unlikely to help.
 //!
-//! Timeouts are frequent there, and detours would add to the load. So after a direct path has turned out to
-//! work, each search first gives the direct path a few tries of its own.
+//! On a slow or lossy network timeouts are frequent, and detours would add to the load. So after a direct path has
+//! turned out to work, each search first gives the direct path a few tries of its own. Behind a clean split there is
+//! nothing to find, so searches back off.
 
 use core::time::Duration;
 
@@ -16,13 +17,38 @@ const MEMORY_PROBES: u32 = 20;
 /// The direct challenges that precede a search during that time.
 const HEAD_START: u8 = 4;
 
+/// The longest backoff, in probe intervals.
+const MAX_BACKOFF_PROBES: u32 = 8;
+
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Caution {
     until: Instant,
     round_trip: Duration,
+    /// The recent searches that found nothing, and the end of the backoff after them.
+    fruitless: u32,
+    last_fruitless: Instant,
+    backoff_until: Instant,
 }
 
 impl Caution {
+    /// Records a search that found nothing. The first is free, because members do crash.
+    pub(super) fn on_fruitless(&mut self, cx: &Cx) {
+        if cx.now.since(self.last_fruitless) > cx.params.probe_interval * MEMORY_PROBES {
+            self.fruitless = 0;
+        }
+        self.backoff_until = cx.now + cx.params.probe_interval * self.fruitless;
+        self.fruitless = MAX_BACKOFF_PROBES.min(self.fruitless + 1);
+        self.last_fruitless = cx.now;
+    }
+
+    pub(super) const fn end_backoff(&mut self) {
+        self.backoff_until = Instant::ZERO;
+    }
+
+    pub(super) fn is_backing_off(&self, cx: &Cx) -> bool {
+        cx.now < self.backoff_until
+    }
+
     /// Records that a direct path works after all, and how long a search has waited for that answer.
     pub(super) fn on_false_alarm(&mut self, waited: Option<Duration>, cx: &Cx) {
         if self.until <= cx.now {

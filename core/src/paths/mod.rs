@@ -5,7 +5,7 @@
 //!
 //! - `routes`: the peers that have a detour, and their return to the direct path
 //! - `search`: finding a path when a peer does not answer
-//! - `caution`: holding searches back on a network that is only slow or lossy
+//! - `caution`: holding searches back where they are unlikely to help
 //! - `send`: putting datagrams and path messages on a route
 //! - `receive`: answering challenges, and relaying for peers
 

@@ -61,13 +61,17 @@ pub(super) struct Search {
 impl Paths {
     /// Returns `true` if there is no search for a peer, and room for one. Behind a clean split hundreds of
     /// links time out, and searching for each would be in vain.
-    pub(crate) fn has_room_to_search(&self, peer: SocketAddr) -> bool {
+    pub(crate) fn has_room_to_search(&self, peer: SocketAddr, cx: &Cx) -> bool {
         let limit = if self.is_partitioned() {
             MAX_SEARCHES
         } else {
             FULL_SEARCHES
         };
-        self.searches.len() < limit && !self.searches.contains_key(&peer)
+        self.searches.len() < limit && !self.searches.contains_key(&peer) && self.is_hopeful(cx)
+    }
+
+    fn is_hopeful(&self, cx: &Cx) -> bool {
+        self.has_detours() || !self.caution.is_backing_off(cx)
     }
 
     /// Looks for a path to a peer whose link has timed out.
@@ -81,7 +85,14 @@ impl Paths {
     }
 
     /// Looks for a path to a peer that has missed a ping. The rate of probes bounds these searches.
-    pub(crate) fn on_probe_timeout(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
+    pub(crate) fn on_silent(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
+        if self.is_hopeful(cx) {
+            self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
+        }
+    }
+
+    /// Looks for a path to a peer that has answered only through a helper or over a stream.
+    pub(crate) fn on_indirect_answer(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
         self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
     }
 
@@ -96,7 +107,8 @@ impl Paths {
         } else {
             cx.params.probe_timeout
         };
-        if self.has_room_to_search(addr) && self.begin_search(peer, ROUNDS, delay, members, cx) {
+        if self.has_room_to_search(addr, cx) && self.begin_search(peer, ROUNDS, delay, members, cx)
+        {
             self.challenge(peer, self.routes.get(addr), members, cx);
         }
         if let Some(search) = self.searches.get_mut(&addr)
@@ -126,6 +138,11 @@ impl Paths {
         if peer == cx.me || !may_be_running || !may_support_paths(&record.profile, cx) {
             return false;
         }
+        let earlier = self.searches.get(&record.profile.addr);
+        if earlier.is_some_and(|earlier| earlier.rounds >= rounds && earlier.round < earlier.rounds)
+        {
+            return false;
+        }
         let key = cx.id() ^ record.profile.id.rotate_left(32) ^ cx.now.as_nanos();
         let search = Search {
             peer,
@@ -152,6 +169,7 @@ impl Paths {
             if search.due <= cx.now {
                 if search.round == search.rounds {
                     self.routes.remove(addr);
+                    self.caution.on_fruitless(cx);
                     return false;
                 }
                 self.run_round(addr, search, members, cx);
@@ -251,6 +269,7 @@ impl Paths {
 
     /// Makes a member the first relay that later searches try.
     pub(crate) fn prefer_relay(&mut self, relay: Slot) {
+        self.caution.end_backoff();
         self.relays.retain(|known| *known != relay);
         self.relays.truncate(KNOWN_RELAYS - 1);
         self.relays.insert(0, relay);

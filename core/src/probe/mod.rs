@@ -115,7 +115,10 @@ pub(crate) enum Acked {
     /// The member that is being probed answered directly.
     Direct { slot: Slot, sent: Instant },
     /// It answered through a helper. The stream ping can be closed.
-    Indirect { stream: Option<StreamId> },
+    Indirect {
+        slot: Slot,
+        stream: Option<StreamId>,
+    },
     /// It answered on a detour. The stream ping can be closed.
     Detoured {
         slot: Slot,
@@ -385,6 +388,13 @@ impl Detector {
         self.probe.as_ref().map(|probe| probe.slot)
     }
 
+    /// Returns `true` if a helper of the probe in flight has not answered.
+    pub(crate) fn misses_nacks(&self) -> bool {
+        self.probe
+            .as_ref()
+            .is_some_and(|probe| probe.nacks < probe.nacks_expected)
+    }
+
     /// Takes the probe's stream, which must be closed before the probe ends.
     #[inline]
     pub(crate) fn take_stream(&mut self) -> Option<StreamId> {
@@ -428,8 +438,8 @@ impl Detector {
             return Acked::Detoured { slot, stream };
         }
         if probe.indirect {
-            let stream = probe.stream;
-            return Acked::Indirect { stream };
+            let Probe { slot, stream, .. } = probe;
+            return Acked::Indirect { slot, stream };
         }
         let Probe { slot, sent, .. } = probe;
         Acked::Direct { slot, sent }

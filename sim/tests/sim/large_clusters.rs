@@ -136,7 +136,7 @@ fn a_short_pause_stays_local_after_a_namesake_has_come_and_gone() {
         cluster = { nodes = 41, late = 1, joined = true }
         fault = [
             { at = '1s', namesake = { nodes = 40, of = 7, through = 3 } },
-            { at = '100s', for = '5m', stutter = { nodes = 7, stops = '2s', runs = '1100ms' } },
+            { at = '100s', for = '5m', stutter = { nodes = 7, stops = '2500ms', runs = '29s' } },
         ]";
     let trial = Trial::parse(text).unwrap();
     let (report, world) = trial.run_observed(0, Vec::new(), &mut |_| true);
