@@ -5,6 +5,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use serf_runtime::Name;
 use serf_runtime::adapter::Resolver;
 use turmoil::net::UdpSocket;
 
@@ -37,6 +38,12 @@ pub(crate) async fn address(like: IpAddr) -> io::Result<IpAddr> {
     }
     let (_, sender) = socket.recv_from(&mut []).await?;
     Ok(sender.ip())
+}
+
+/// Returns the name of a host, or else its address, for messages.
+pub(crate) fn name(host: IpAddr) -> Name {
+    let name = turmoil::reverse_lookup(host).and_then(|name| Name::new(&name).ok());
+    name.unwrap_or_else(|| Name::new(&host.to_string()).expect("an address is a valid name"))
 }
 
 /// Resolves the names of the simulation's hosts.

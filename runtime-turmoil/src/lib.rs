@@ -52,7 +52,7 @@ use serf_runtime::adapter::start_simulated;
 pub use serf_runtime::*;
 pub use simulation::{builder, run_for};
 use sockets::Turmoil;
-pub use sweep::{SeedError, sweep};
+pub use sweep::{SeedError, sweep, sweep_in_parallel};
 pub use turmoil;
 
 /// Starts a node on the current turmoil host. This takes one tick of virtual time.

@@ -9,7 +9,7 @@ use std::pin::{Pin, pin};
 use std::time::{Duration, Instant};
 
 use futures_lite::future::poll_once;
-use serf_runtime::{BindError, adapter};
+use serf_runtime::{BindError, Name, adapter, testing};
 use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 use tokio::time::Sleep;
 use turmoil::net::{TcpListener, TcpStream, UdpSocket};
@@ -51,7 +51,7 @@ impl adapter::Simulated for Turmoil {
         let tcp = TcpListener::bind((ip, addr.port())).await;
         let reachable = SocketAddr::new(if ip.is_loopback() { ip } else { host }, addr.port());
         Ok(adapter::Bound {
-            datagrams: Datagrams(udp),
+            datagrams: Datagrams { socket: udp, host: host::name(host) },
             listener: Listener::new(tcp.map_err(failed("TCP", addr))?, reachable),
             addr,
             host,
@@ -109,19 +109,21 @@ impl adapter::Runtime for Turmoil {
     }
 }
 
-pub(crate) struct Datagrams(UdpSocket);
+pub(crate) struct Datagrams { socket: UdpSocket, host: Name }
 
 impl adapter::Datagrams for Datagrams {
     async fn readable(&mut self) -> io::Result<()> {
-        self.0.readable().await
+        self.socket.readable().await
     }
 
     fn try_receive(&mut self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        self.0.try_recv_from(buf)
+        self.socket.try_recv_from(buf)
     }
 
     fn try_send(&mut self, bytes: &[u8], to: SocketAddr) -> io::Result<usize> {
-        self.0.try_send_to(bytes, to)
+        let now = turmoil::sim_elapsed().unwrap_or_default();
+        testing::record_step(now, &self.host, "sent a datagram", bytes);
+        self.socket.try_send_to(bytes, to)
     }
 }
 

@@ -2,12 +2,29 @@
 //!
 //! Applications use what those crates re-export.
 
+// Without the feature, no simulator uses the parts that only it exports.
+#![cfg_attr(not(feature = "internal"), allow(dead_code, unreachable_pub))]
+
+mod attempt;
+mod offspring;
 pub mod panics;
+mod parallel;
+mod seeds;
 mod sweep;
+mod transcript;
 
 use std::cell::Cell;
 
 pub use sweep::{SeedError, command, describe, sweep};
+
+#[cfg(feature = "internal")]
+pub use self::{
+    attempt::Attempt,
+    offspring::Offspring,
+    parallel::{on_threads, sweep_in_parallel},
+    seeds::show_progress,
+    transcript::{Purpose, explain, purpose, record_step},
+};
 
 /// Returns how to start a node instead, if the calling code runs on a simulated host.
 pub type HostCheck = fn() -> Option<&'static str>;

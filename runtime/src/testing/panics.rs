@@ -4,7 +4,7 @@
 //! all of them. A simulation runs on one thread, so each thread has its own record.
 
 use std::any::Any;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::panic::{self, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,6 +13,8 @@ use std::sync::{Mutex, PoisonError};
 thread_local! {
     /// The panics on this thread, oldest first.
     static PANICS: RefCell<Vec<Panic>> = const { RefCell::new(Vec::new()) };
+    /// Whether the previous hook, which prints panics, is skipped.
+    static IS_SILENT: Cell<bool> = const { Cell::new(false) };
 }
 
 /// A panic, and where it happened.
@@ -56,6 +58,22 @@ impl Watch {
     }
 }
 
+/// Keeps the panics that `run` catches from being printed, and from the watches that started before it.
+pub(super) fn hidden<T>(run: impl FnOnce() -> T) -> T {
+    let earlier = PANICS.with_borrow(Vec::len);
+    let was_silent = IS_SILENT.replace(true);
+    let output = run();
+    IS_SILENT.set(was_silent);
+    PANICS.with_borrow_mut(|panics| panics.truncate(earlier));
+    output
+}
+
+/// Drops a value. If that panics, nothing is printed and no watch notices.
+#[cfg(feature = "internal")]
+pub fn discard<T>(value: T) {
+    hidden(|| drop(panic::catch_unwind(panic::AssertUnwindSafe(|| drop(value)))));
+}
+
 /// Returns the message of a panic.
 pub fn text(payload: &(dyn Any + Send)) -> &str {
     let formatted = payload.downcast_ref::<String>().map(String::as_str);
@@ -89,7 +107,10 @@ impl Hook {
         };
         // The record is gone while a thread ends, and so is its simulation.
         let _ending = PANICS.try_with(|panics| panics.borrow_mut().push(panic));
-        (self.previous)(info);
+        super::offspring::note_panic();
+        if !IS_SILENT.get() {
+ (self.previous)(info);
+}
     }
 }
 

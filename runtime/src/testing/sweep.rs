@@ -2,75 +2,66 @@
 
 use std::error::Error;
 use std::ops::Range;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::{env, fmt, thread};
 
-use super::panics::{self, Watch};
-
-/// The environment variable that replaces the seeds of a sweep.
-const SEEDS: &str = "SERF_SEEDS";
+use super::attempt::{Attempt, TestResult};
+use super::seeds::{SEEDS, Seeds};
+use super::transcript::Purpose;
 
 /// Runs `test` with each of `seeds`, until it returns an error or anything in it panics.
 ///
 /// A panic in any task of any host fails the seed, even if it is caught. To see those, this installs a
 /// panic hook that calls the previous one. It does not see other threads, such as `spawn_blocking`'s.
 ///
-/// The environment variable `SERF_SEEDS` replaces the range: `7` runs one seed, and `0..1000` a thousand.
+/// A passing seed runs once. A failing seed runs again, and the error says if the runs differ.
+///
+/// | Environment variable | Effect |
+/// |---|---|
+/// | `SERF_SEEDS` | Replaces the range: `7` runs one seed, and `0..1000` a thousand |
+/// | `SERF_SHARD` | `0/4` to `3/4` each run every fourth seed |
+/// | `SERF_TIME_BUDGET` | `10m` starts no further seed after ten minutes |
 ///
 /// # Errors
 /// Returns the first failure, whose text includes the command that repeats it.
 ///
 /// # Panics
-/// Panics if `SERF_SEEDS` is malformed, or the range is empty.
+/// Panics if a variable is malformed, or there is no seed to run.
 pub fn sweep(
     seeds: Range<u64>,
     mut test: impl FnMut(u64) -> Result<(), Box<dyn Error>>,
 ) -> Result<(), SeedError> {
-    let seeds = env::var(SEEDS).map_or(seeds, |text| {
-        parse(&text).unwrap_or_else(|| {
-            panic!("{SEEDS} is '{text}', expected a seed or a range such as 0..100")
-        })
-    });
-    assert!(!seeds.is_empty(), "there is no seed in {seeds:?}");
-    for seed in seeds {
+    let mut seeds = Seeds::select(seeds);
+    while let Some(seed) = seeds.take() {
         println!("seed {seed}");
-        let Some(reason) = failure(|| test(seed)) else {
-            continue;
-        };
-        let command = command(seed);
-        return Err(SeedError {
-            seed,
-            reason,
-            command,
-        });
+        judge(seed, false, || test(seed))?;
+        seeds.count_pass();
     }
+    seeds.finish();
     Ok(())
 }
 
-/// Runs one seed, and returns why it failed. An earlier panic is the likely cause of whatever follows.
-fn failure(test: impl FnOnce() -> Result<(), Box<dyn Error>>) -> Option<String> {
-    let watch = Watch::start();
-    let reason = match catch_unwind(AssertUnwindSafe(test)) {
-        Ok(Ok(())) => None,
-        Ok(Err(error)) => Some(error.to_string()),
-        Err(payload) => Some(panics::text(&*payload).to_owned()),
-    };
-    match watch.first() {
-        Some(panic) if !reason.as_ref().is_some_and(|it| it.contains(&panic.text)) => {
-            Some(panic.to_string())
-        }
-        _ => reason,
+/// Runs a seed. If it fails, or with `repeats_a_pass`, also checks that it repeats.
+pub(super) fn judge(
+    seed: u64,
+    repeats_a_pass: bool,
+    mut test: impl FnMut() -> TestResult,
+) -> Result<(), SeedError> {
+    let first = Attempt::run(Purpose::First, &mut test);
+    if first.failure.is_none() && !repeats_a_pass {
+        return Ok(());
     }
-}
-
-fn parse(text: &str) -> Option<Range<u64>> {
-    match text.split_once("..") {
-        Some((first, end)) => Some(first.parse().ok()?..end.parse().ok()?),
-        None => text
-            .parse()
-            .ok()
-            .and_then(|seed: u64| Some(seed..seed.checked_add(1)?)),
+    let divergence = first.divergence(test);
+    if first.failure.is_none() && divergence.is_none() {
+        return Ok(());
     }
+    let details = [divergence.as_deref().unwrap_or_default(), first.details()];
+    Err(SeedError {
+        seed,
+        reason: first.failure().unwrap_or("it passed once, but does not repeat").to_owned(),
+        command: command(seed),
+        repeats: divergence.is_none(),
+        details: details.join("\n\n").trim().to_owned(),
+    })
 }
 
 /// Returns the shell command that runs the current test with this seed alone.
@@ -95,11 +86,19 @@ pub struct SeedError {
     pub reason: String,
     /// The shell command that runs the test with this seed alone. It lacks cargo's `--features`, if any.
     pub command: String,
+    /// Whether another run of the seed was equal to the first.
+    pub repeats: bool,
+    /// Further paragraphs about the failure, such as how two runs differ. It may be empty.
+    pub details: String,
 }
 
 impl fmt::Display for SeedError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        describe(f, self.seed, &self.reason, &self.command)
+        describe(f, self.seed, &self.reason, &self.command)?;
+        if !self.details.is_empty() {
+            write!(f, "\n\n{}", self.details)?;
+        }
+        Ok(())
     }
 }
 

@@ -40,7 +40,7 @@ fn an_adapter_adds_to_what_all_share_only_what_its_runtime_asks_for() {
     let turmoil = public_items(include_str!("../../../runtime-turmoil/src/lib.rs"));
     let own = [
         "pub use simulation::{builder, run_for};",
-        "pub use sweep::{SeedError, sweep};",
+        "pub use sweep::{SeedError, sweep, sweep_in_parallel};",
         "pub use turmoil;",
     ];
     let faults = [
