@@ -23,6 +23,8 @@ use crate::command::Commands;
 pub use crate::command::owner::{Accepted, Owner};
 use crate::driver::dispatcher::Dispatcher;
 use crate::driver::log;
+#[cfg(feature = "internal")]
+pub use crate::files::store::simulated::SimulatedStore;
 use crate::handle::Handle;
 pub use crate::platform::clock::Clocks;
 use crate::platform::machine::Machine;
@@ -178,6 +180,27 @@ impl Hosted {
             block_on(self.dispatcher.finish_files(node));
         }
         self.dispatcher.stopped();
+    }
+}
+
+#[cfg(feature = "internal")]
+impl Hosted {
+    /// Tells the subscriptions and views of a node that began in a joined cluster what its join would have.
+    /// `members` returns the live members.
+    pub fn introduce(&mut self, node: &Node, members: impl FnMut() -> Arc<[serf_core::Member]>) {
+        if node.alive_count() > 1 {
+            self.dispatcher
+                .publisher
+                .introduce(node.local().name(), members);
+            self.dispatcher.views.notify();
+        }
+    }
+
+    /// Returns `true` if the service has ever asked whether it should stop.
+    #[must_use]
+    pub fn handles_stop_requests(handle: &Handle) -> bool {
+        let is_handled = &handle.shared.stop.is_handled;
+        is_handled.load(std::sync::atomic::Ordering::Relaxed)
     }
 }
 

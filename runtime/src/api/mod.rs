@@ -2,6 +2,7 @@
 //!
 //! - `options`, `address`, `admission`: how a node is configured
 //! - `events`, `query`, `view`, `state`, `end`: subscriptions, each with the half that the driver feeds
+//! - `stop`: the request that a service stops
 //! - `watch`: the channel behind the live views
 //! - `error`, `stats`: the results of calls
 
@@ -14,5 +15,6 @@ pub(crate) mod options;
 pub(crate) mod query;
 pub(crate) mod state;
 pub(crate) mod stats;
+pub(crate) mod stop;
 pub(crate) mod view;
 pub(crate) mod watch;

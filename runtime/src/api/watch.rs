@@ -53,6 +53,11 @@ impl<T: Clone> Sender<T> {
     /// Changes the value, which is cloned first if a snapshot of it is still held.
     pub(crate) fn modify(&self, change: impl FnOnce(&mut T)) {
         change(Arc::make_mut(&mut lock(&self.value)));
+        self.notify();
+    }
+
+    /// Wakes the receivers.
+    pub(crate) fn notify(&self) {
         // Fails only if there is no receiver.
         let _ = self.changes.try_broadcast(());
     }

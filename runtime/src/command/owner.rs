@@ -6,6 +6,9 @@ use serf_core::{
     CommandId, KeyOperation, LamportTime, Node, QueryKey, QueryParams, StateScope, StateWrites,
 };
 
+#[cfg(feature = "internal")]
+use crate::files::Store;
+
 /// The owner of a node.
 pub trait Owner {
     /// Returns the node.
@@ -18,6 +21,20 @@ pub trait Owner {
     fn has_joined(&mut self, _seeds: &[SocketAddr]) -> bool {
         false
     }
+
+    /// Saves the node's keys and returns its store, if its disk is simulated.
+    #[cfg(feature = "internal")]
+    fn save_state(&mut self) -> Option<Store> {
+        None
+    }
+
+    /// Reports the content of a request that the node has accepted.
+    #[cfg(feature = "internal")]
+    fn requested(&mut self, _id: CommandId, _to: &str, _payload: &[u8]) {}
+
+    /// Reports the content of a reply that the node has accepted.
+    #[cfg(feature = "internal")]
+    fn replied(&mut self, _to: &str, _payload: &[u8]) {}
 }
 
 impl Owner for Node {

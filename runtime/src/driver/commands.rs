@@ -64,7 +64,12 @@ impl Dispatcher {
             }
 
             Kind::States(reply) => reply.send(self.states.open(node)),
-            Kind::SaveState(reply) => reply.send(self.persistence.save_keys(node)),
+            Kind::SaveState(reply) => {
+                let store = self.persistence.save_keys(node);
+                #[cfg(feature = "internal")]
+                let store = store.or_else(|| owner.save_state());
+                reply.send(store);
+            }
             Kind::Refusal(peer, reply) => reply.send(self.refusals.remove(&peer)),
             Kind::Rejection(seed, reply) => reply.send(self.rejections.of_seed(seed, node)),
             Kind::Pause(pause, reply) => self.sleepers.set(now, pause, reply),

@@ -89,6 +89,10 @@ impl DirectCalls {
             Some(deadline) => {
                 let bytes = payload.len();
                 let started = owner.node().request(to, payload, deadline.since(now), now);
+                #[cfg(feature = "internal")]
+                if let Ok(id) = started {
+                    owner.requested(id, to, payload);
+                }
                 started.inspect(|_| owner.accepted(Accepted::Exchange { bytes }))
             }
         };

@@ -49,7 +49,7 @@ pub(crate) struct Dispatcher {
     pub(crate) admission: Option<Admission>,
     pub(super) rejections: Rejections,
     pub(super) sleepers: Sleepers,
-    pub(super) publisher: Publisher,
+    pub(crate) publisher: Publisher,
     pub(crate) views: Views,
     pub(super) states: StateViews,
     pub(crate) persistence: Persistence,

@@ -8,7 +8,7 @@ mod keyring;
 mod replace;
 mod small;
 mod snapshot;
-mod store;
+pub(crate) mod store;
 mod tags;
 #[cfg(test)]
 mod tests;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::{Node, Outcome, Request};
+use serf_core::{Outcome, Request};
 
 use super::Handle;
 use crate::api::error::{CallError, RequestError, SendError};
 use crate::command::owner::Accepted;
-use crate::command::{Call, Message};
+use crate::command::{Call, Kind, Message, Reply};
 
 impl Handle {
     /// Sends a message of up to 8 MiB to one member and waits for the acknowledgement.
@@ -94,9 +94,18 @@ impl Handle {
         let bytes = payload.len();
         let request = request.clone();
         let payload = payload.to_owned();
-        let reply = move |node: &mut Node, now| node.reply(&request, Some(&payload), now);
-        let sent = self.submit(Accepted::Exchange { bytes }, reply);
-        Ok(sent.await?.map(drop)?)
+        let command = |caller: Reply<_>| {
+            Kind::with_owner(move |owner, now| {
+                let sent = owner.node().reply(&request, Some(&payload), now);
+                #[cfg(feature = "internal")]
+                if sent.is_ok() {
+                    owner.replied(&request.from, &payload);
+                }
+                owner.accepted(Accepted::Exchange { bytes });
+                caller.send(sent);
+            })
+        };
+        Ok(self.invoke(command).await?.map(drop)?)
     }
 
     async fn send_direct(

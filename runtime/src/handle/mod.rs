@@ -8,6 +8,7 @@ mod join;
 mod keys;
 mod members;
 mod state;
+mod stop;
 mod tasks;
 
 use std::net::SocketAddr;
@@ -24,6 +25,7 @@ use crate::api::end::{End, EndError};
 use crate::api::error::{CallError, Stopped};
 use crate::api::events::Subscriptions;
 use crate::api::stats::Stats;
+use crate::api::stop::StopRequest;
 use crate::command::owner::Accepted;
 use crate::command::{Call, CommandSender, Kind, Reply};
 use crate::platform::clock::Clocks;
@@ -56,6 +58,7 @@ pub(crate) struct Shared {
     pub(crate) tasks: Sender<ApplicationTask>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) end: End,
+    pub(crate) stop: StopRequest,
     pub(crate) resolver: Resolver,
     pub(crate) clocks: Arc<dyn Clocks>,
     pub(crate) random: Random,

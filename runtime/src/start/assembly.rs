@@ -8,6 +8,7 @@ use serf_core::{Instant, Node};
 use crate::api::error::BindError;
 use crate::api::events;
 use crate::api::options::{Checked, Options};
+use crate::api::stop::StopRequest;
 use crate::command::{self, Commands};
 use crate::driver::dispatcher::Dispatcher;
 use crate::driver::log;
@@ -94,6 +95,7 @@ impl Assembly {
             tasks: task_sender,
             subscriptions,
             end,
+            stop: StopRequest::new(),
             resolver,
             clocks,
             random: Random::new(seed),

@@ -91,7 +91,11 @@ fn failure(test: impl FnOnce() -> TestResult) -> Option<String> {
         Err(payload) => Some(panics::text(&*payload).to_owned()),
     };
     match watch.first() {
-        Some(panic) if !reason.as_ref().is_some_and(|text| text.contains(&panic.text)) => {
+        Some(panic)
+            if !reason
+                .as_ref()
+                .is_some_and(|text| text.contains(&panic.text)) =>
+        {
             Some(panic.to_string())
         }
         _ => reason,

@@ -49,7 +49,10 @@ impl Offspring {
     /// Returns `true` if such a thread is still running, or has panicked.
     #[must_use]
     pub fn is_unfinished(&self) -> bool {
-        let threads = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
+        let threads = fs::read_dir("/proc/self/task")
+            .into_iter()
+            .flatten()
+            .flatten();
         let names = threads.filter_map(|entry| fs::read_to_string(entry.path().join("comm")).ok());
         let namesakes = names.filter(|name| name.trim_end() == self.name).count();
         namesakes > 1 || lock(&PARENTS)[&self.name].has_panicked_child

@@ -109,8 +109,8 @@ impl Hook {
         let _ending = PANICS.try_with(|panics| panics.borrow_mut().push(panic));
         super::offspring::note_panic();
         if !IS_SILENT.get() {
- (self.previous)(info);
-}
+            (self.previous)(info);
+        }
     }
 }
 

@@ -59,7 +59,9 @@ pub fn on_threads<T: Send>(count: usize, work: impl Fn() -> T + Sync) -> Vec<T> 
     let name = thread::current().name().unwrap_or("main").to_owned();
     thread::scope(|scope| {
         let spawn = |_| {
-            let builder = thread::Builder::new().name(name.clone()).stack_size(STACK_SIZE);
+            let builder = thread::Builder::new()
+                .name(name.clone())
+                .stack_size(STACK_SIZE);
             let spawned = builder.spawn_scoped(scope, &work);
             spawned.unwrap_or_else(|error| panic!("cannot start a thread for the sweep: {error}"))
         };

@@ -31,12 +31,16 @@ impl Seeds {
     /// Applies the environment to a range. Panics if a variable is malformed, or no seed is left.
     pub(super) fn select(range: Range<u64>) -> Self {
         let one_seed = env::var(SEEDS).is_ok_and(|text| text.parse::<u64>().is_ok());
-        let range = variable(SEEDS, "a seed or a range such as 0..100", parse_range).unwrap_or(range);
+        let range =
+            variable(SEEDS, "a seed or a range such as 0..100", parse_range).unwrap_or(range);
         assert!(!range.is_empty(), "there is no seed in {range:?}");
         // The command that repeats a seed must work in the environment of any shard.
-        let shard = variable(SHARD, "I/N with I less than N, such as 0/4", parse_shard).filter(|_| !one_seed);
+        let shard = variable(SHARD, "I/N with I less than N, such as 0/4", parse_shard)
+            .filter(|_| !one_seed);
         let (shard, shards) = shard.unwrap_or((0, 1));
-        let first = range.start.saturating_add((shard + shards - range.start % shards) % shards);
+        let first = range
+            .start
+            .saturating_add((shard + shards - range.start % shards) % shards);
         assert!(
             first < range.end,
             "shard {shard}/{shards} has no seed of {range:?}: use more seeds or fewer shards"
@@ -55,7 +59,9 @@ impl Seeds {
     /// Returns the next seed, unless the time is up. The first one runs in any case.
     pub(super) fn take(&mut self) -> Option<u64> {
         let seed = self.remaining.next()?;
-        let has_time = self.budget.is_none_or(|budget| self.began.elapsed() < budget);
+        let has_time = self
+            .budget
+            .is_none_or(|budget| self.began.elapsed() < budget);
         (has_time || seed == self.first).then_some(seed)
     }
 
@@ -78,7 +84,10 @@ impl Seeds {
 
     fn summary(&self) -> String {
         let seconds = self.began.elapsed().as_secs_f64();
-        format!("{} of {} seeds passed in {seconds:.1}s", self.passed, self.total)
+        format!(
+            "{} of {} seeds passed in {seconds:.1}s",
+            self.passed, self.total
+        )
     }
 }
 

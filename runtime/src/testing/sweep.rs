@@ -57,7 +57,10 @@ pub(super) fn judge(
     let details = [divergence.as_deref().unwrap_or_default(), first.details()];
     Err(SeedError {
         seed,
-        reason: first.failure().unwrap_or("it passed once, but does not repeat").to_owned(),
+        reason: first
+            .failure()
+            .unwrap_or("it passed once, but does not repeat")
+            .to_owned(),
         command: command(seed),
         repeats: divergence.is_none(),
         details: details.join("\n\n").trim().to_owned(),

@@ -173,6 +173,29 @@ impl Publisher {
         self.limit += 1;
     }
 
+    /// Gives each subscriber to member events a join of each other member, unless it has had those.
+    #[cfg(feature = "internal")]
+    pub(crate) fn introduce(
+        &mut self,
+        own_name: &serf_core::Name,
+        mut members: impl FnMut() -> Arc<[serf_core::Member]>,
+    ) {
+        let mut queues = lock(&self.shared);
+        for queue in queues.by_subscriber.values_mut() {
+            if queue.filters.contains(&EventFilter::Members) && queue.introductions.is_none() {
+                let introductions = queue::Introductions {
+                    members: members(),
+                    own_name: own_name.clone(),
+                    position: 0,
+                };
+                queue.introductions = Some(Box::new((queue.arrivals, introductions)));
+                self.wakers.extend(queue.waker.take());
+            }
+        }
+        drop(queues);
+        self.wakers.drain(..).for_each(Waker::wake);
+    }
+
     pub(crate) fn takes_requests(&self) -> bool {
         lock(&self.shared).any_selects(&EventFilter::Requests)
     }

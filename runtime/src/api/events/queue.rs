@@ -4,9 +4,10 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
+use std::sync::Arc;
 use std::task::Waker;
 
-use serf_core::{Event, Name, Request};
+use serf_core::{Cause, Event, Member, MemberEvent, MemberEventKind, Name, Request};
 
 use super::{EventFilter, Lagged};
 
@@ -20,11 +21,38 @@ const NOTICE_CAPACITY: usize = 65_536;
 /// Events with their order of arrival.
 type Lane = VecDeque<(u64, Event)>;
 
+/// The joins of a simulated cluster that began joined. All nodes share the members, since n² events would
+/// not fit in memory.
+#[derive(Debug)]
+pub(super) struct Introductions {
+    pub(super) members: Arc<[Member]>,
+    pub(super) own_name: Name,
+    pub(super) position: usize,
+}
+
+impl Introductions {
+    fn pop(&mut self) -> Option<Event> {
+        loop {
+            let member = self.members.get(self.position)?;
+            self.position += 1;
+            if *member.name() != self.own_name {
+                return Some(Event::Member(MemberEvent {
+                    kind: MemberEventKind::Join,
+                    member: member.clone(),
+                    cause: Cause::Announced,
+                }));
+            }
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     pub(super) filters: Vec<EventFilter>,
     pub(super) waker: Option<Waker>,
-    arrivals: u64,
+    pub(super) arrivals: u64,
+    /// With the number of events that arrived before them.
+    pub(super) introductions: Option<Box<(u64, Introductions)>>,
     messages: Lane,
     message_bytes: usize,
     notices: Lane,
@@ -72,10 +100,17 @@ impl Queue {
             let missed = mem::take(&mut self.missed);
             return Some(Err(Lagged { missed }));
         }
-        let (_, event) = [&mut self.messages, &mut self.notices, &mut self.others]
+        let first_arrival = |lane: &Lane| lane.front().map_or(u64::MAX, |(arrival, _)| *arrival);
+        let lane = [&mut self.messages, &mut self.notices, &mut self.others]
             .into_iter()
-            .min_by_key(|lane| lane.front().map_or(u64::MAX, |(arrival, _)| *arrival))?
-            .pop_front()?;
+            .min_by_key(|lane| first_arrival(lane))?;
+        if let Some((earlier, introductions)) = self.introductions.as_deref_mut()
+            && *earlier < first_arrival(lane)
+            && let Some(join) = introductions.pop()
+        {
+            return Some(Ok(join));
+        }
+        let (_, event) = lane.pop_front()?;
         self.release(&event);
         Some(Ok(event))
     }

@@ -139,6 +139,14 @@ impl Views {
         }
     }
 
+    /// Reports a change to the open views, although they have it already.
+    #[cfg(feature = "internal")]
+    pub(crate) fn notify(&self) {
+        if let Some(sender) = &self.sender {
+            sender.notify();
+        }
+    }
+
     /// Shares the members with other nodes, in a simulation.
     pub(crate) fn share(&mut self) {
         if std::mem::take(&mut self.has_changed)

@@ -3,6 +3,7 @@
 //! - `transaction`: changes that commit together
 //! - `writer`: the queue of changes, its thread, and retries
 //! - `log`, `format`, `disk`: commits and compaction; their bytes; the file operations
+//! - `simulated`: a store on the disk of a simulated host
 //! - `lock`: keeping other processes out
 //! - `checkpoint`: event cursors that an application commits with its own work
 
@@ -11,6 +12,8 @@ mod disk;
 mod format;
 mod lock;
 mod log;
+#[cfg(feature = "internal")]
+pub(crate) mod simulated;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -72,6 +75,8 @@ struct Shared {
     /// The same for every path to the file.
     identity: PathBuf,
     writing: Writing,
+    /// Whether a simulator commits the writes that are not flushed.
+    is_simulated: bool,
     writer: Arc<Writer>,
     checkpoints: Mutex<Option<Sender<Checkpoint>>>,
 }
@@ -145,6 +150,7 @@ impl Store {
             beside: beside.to_owned(),
             identity,
             writing,
+            is_simulated: false,
             writer,
             checkpoints: Mutex::default(),
         });
@@ -169,7 +175,9 @@ impl Store {
     pub fn write(&self, transaction: Transaction) {
         if !transaction.is_empty() {
             self.0.writer.push(transaction);
-            self.commit_inline();
+            if !self.0.is_simulated {
+                self.commit_inline();
+            }
         }
     }
 

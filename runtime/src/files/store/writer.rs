@@ -15,7 +15,7 @@ use crate::files::{FileError, Subject};
 use crate::threads::lock;
 
 /// How long a change waits for others to share its commit, unless a caller waits for it.
-const COMMIT_DELAY: Duration = Duration::from_millis(100);
+pub(super) const COMMIT_DELAY: Duration = Duration::from_millis(100);
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -87,6 +87,11 @@ impl Writer {
             self.changed.notify_one();
         }
         state.pending.extend(transaction);
+    }
+
+    #[cfg(feature = "internal")]
+    pub(super) fn has_pending(&self) -> bool {
+        !lock(&self.state).pending.is_empty()
     }
 
     /// Returns the channel that gets the outcome of the next commit.
