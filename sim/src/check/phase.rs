@@ -66,7 +66,7 @@ impl World {
         }
         since = since.max(self.hosts.saturated);
         let locked_out = self.hosts.attended && !self.can_all_decrypt();
-        let healed = self.network.is_usable(&self.params) && !locked_out;
+        let healed = self.network.is_usable(&self.params) && !locked_out && !self.awaits_a_stop();
         (healed && since <= self.now()).then_some(since)
     }
 

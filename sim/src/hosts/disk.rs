@@ -32,6 +32,9 @@ pub(crate) struct Disk {
     delivered: bool,
     /// While this is set nothing is saved. Pending records wait for space, or for a crash.
     pub(crate) full: bool,
+    /// Whether an application has its store here. The application keeps the contents.
+    #[cfg(feature = "internal")]
+    pub(crate) has_store: bool,
 }
 
 impl Disk {
@@ -51,6 +54,8 @@ impl Disk {
             cursors: None,
             delivered: false,
             full: false,
+            #[cfg(feature = "internal")]
+            has_store: false,
         }
     }
 
@@ -142,7 +147,7 @@ impl Disk {
         state
     }
 
-    fn save_key_values(&mut self, node: &Node) {
+    pub(crate) fn save_key_values(&mut self, node: &Node) {
         self.own_state = node.own_state();
         self.cluster_state = node.cluster_state();
     }

@@ -5,6 +5,8 @@ mod large;
 mod load;
 mod operations;
 mod redundancy;
+#[cfg(feature = "internal")]
+pub(super) mod services;
 mod usage;
 
 use std::time::Duration;

@@ -89,6 +89,8 @@ mod required;
 mod roster;
 mod run;
 mod selector;
+#[cfg(feature = "internal")]
+mod service_faults;
 mod settings;
 mod setup;
 mod shrink;

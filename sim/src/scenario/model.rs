@@ -11,6 +11,8 @@ use serf_core::Params;
 pub use super::admission::Rule;
 pub use super::cluster::Cluster;
 pub use super::deployment::Deployment;
+#[cfg(feature = "internal")]
+pub use super::draw::services::FaultKind;
 pub use super::expect::Expect;
 pub use super::fault::{Fault, WallClock};
 pub use super::hardware::Hardware;

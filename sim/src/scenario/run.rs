@@ -143,7 +143,7 @@ impl Model {
         // Faults. They are over once uplinks have drained and leaves have ended.
         run.world.run_for(Duration::ZERO)?;
         run.until(self.calm_from())?;
-        let leaves = |it: &World| it.hosts.iter().any(|host| host.leaving);
+        let leaves = |it: &World| it.awaits_a_stop() || it.hosts.iter().any(|host| host.leaving);
         let lingers = |it: &World| it.network.busy_until() > it.now() || leaves(it);
         while run.passed() < total && !run.report.stopped && lingers(run.world) {
             run.until(total.min(run.passed() + STEP))?;

@@ -270,3 +270,32 @@ impl Process<'_> {
         self.drain();
     }
 }
+
+#[cfg(feature = "internal")]
+impl Process<'_> {
+    /// Returns whether the application's store from an earlier process is on the host's disk, or `None` if the
+    /// node keeps no snapshot.
+    pub fn open_store(&mut self) -> Option<bool> {
+        let disk = self.world.hosts[self.node].disk.as_mut()?;
+        Some(std::mem::replace(&mut disk.has_store, true))
+    }
+
+    /// Returns `true` while nothing can be saved.
+    #[must_use]
+    pub fn is_disk_full(&self) -> bool {
+        let disk = self.world.hosts[self.node].disk.as_ref();
+        disk.is_some_and(|disk| disk.full)
+    }
+
+    /// Saves the node's key-value state now. Returns `false` if that is not possible.
+    pub fn save_keys(&mut self) -> bool {
+        let host = &mut self.world.hosts[self.node];
+        match (&mut host.disk, &host.node) {
+            (Some(disk), Some(node)) if !disk.full => {
+                disk.save_key_values(node);
+                true
+            }
+            _ => false,
+        }
+    }
+}

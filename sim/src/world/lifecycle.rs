@@ -111,6 +111,7 @@ impl World {
         self.directory.release_name(&self.hosts, node);
         self.observers.views_changed = true;
         self.observers.truth_changed = true;
+        self.end_grace(node);
         if let (Some(replay), State::Left) = (self.hosts[node].rejoin.after_leave.take(), state) {
             // The new process starts after the old one has ended.
             let after = Duration::from_nanos(self.network.min_latency());

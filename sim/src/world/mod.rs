@@ -7,13 +7,14 @@
 //! - `inspect`, `facts`, `truth`: read-only access, for users and for the checks
 //! - `check`, `observation`, `views`: the trait of a check, what it observes, and the judged views
 //! - `observers`, `failure`: the checks and event log of one world, and the error type
-//! - `hosting`: the interface for applications on the nodes
+//! - `hosting`, `grace`: the interface for applications on the nodes; their time to stop
 
 mod check;
 mod commands;
 mod dispatch;
 mod facts;
 mod failure;
+mod grace;
 pub mod hosting;
 mod inspect;
 mod lifecycle;
@@ -31,6 +32,7 @@ pub(crate) use check::Checks;
 pub use check::{Check, Tally};
 pub use failure::Failure;
 pub(crate) use failure::Symptom;
+use grace::Grace;
 use hosting::Hosting;
 use observation::Subject;
 pub use observation::{NetworkChange, Observation, Operation, Wants, What};
@@ -63,6 +65,7 @@ pub struct World {
     pub(crate) directory: Directory,
     observers: Observers,
     hosting: Hosting,
+    grace: Grace,
 }
 
 impl World {
@@ -77,6 +80,7 @@ impl World {
             directory: Directory::default(),
             observers: Observers::new(checks),
             hosting: Hosting::new(),
+            grace: Grace::default(),
         }
     }
 

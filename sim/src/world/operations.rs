@@ -162,6 +162,9 @@ impl World {
 
     /// Applies an operation now, ignoring any error from the node.
     pub fn apply(&mut self, op: Op) {
+        if self.defers(&op) {
+            return;
+        }
         match op {
             Op::Start(node) => self.start(node),
             Op::Crash(node) => self.crash(node),
