@@ -62,6 +62,7 @@ jobs:
       - run: .ci/run scale
       - run: .ci/run outside
       - run: .ci/run alone
+      - run: tests/lints/run
 
   faults:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

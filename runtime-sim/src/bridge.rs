@@ -4,6 +4,8 @@
 //! [step](Bridge::step) at a time.
 
 mod failures;
+mod introductions;
+mod lifecycle;
 mod turn;
 
 use std::cmp::Reverse;
@@ -14,6 +16,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Wake as _;
+use std::time::Duration;
 
 use serf_runtime::Handle;
 use serf_runtime::adapter::Resolver;
@@ -22,8 +25,12 @@ use serf_sim::hosting::Notice;
 use serf_sim::{Action, Instant, State, World};
 
 use self::failures::Progress;
-use crate::executor::{Executor, LocalFuture, Ready, Role, TaskId};
+use self::introductions::Introductions;
+pub(crate) use self::lifecycle::GRACE_PERIOD;
+use crate::executor::{Executor, LocalFuture};
+use crate::log::timeline;
 use crate::process::{History, HostClocks, Instance, Service, StateCell};
+use crate::wakers::{Ready, TaskId};
 
 /// Returns the future of a node's service, which puts its state into the cell.
 pub(crate) type Launch = Box<dyn Fn(Handle, StateCell) -> LocalFuture>;
@@ -51,6 +58,12 @@ pub(crate) struct Bridge {
     names: Arc<Mutex<BTreeMap<String, IpAddr>>>,
     views: ViewPool,
     progress: Progress,
+    introductions: Introductions,
+    pub(crate) grace_period: Duration,
+    /// When each service that was asked to stop is killed, by node index.
+    grace_ends: BTreeMap<usize, Instant>,
+    /// The stores of the hosts that have no process, by node index.
+    saved: BTreeMap<usize, Vec<u8>>,
     /// The caller performs these.
     pub(crate) external: VecDeque<ExternalIo>,
 }
@@ -67,12 +80,17 @@ impl Bridge {
             names: Arc::default(),
             views: ViewPool::default(),
             progress: Progress::default(),
+            introductions: Introductions::default(),
+            grace_period: GRACE_PERIOD,
+            grace_ends: BTreeMap::new(),
+            saved: BTreeMap::new(),
             external: VecDeque::new(),
         }
     }
 
     /// Takes the world's time, and wakes the nodes whose deadline has come.
-    pub(crate) fn advance(&mut self, world: &World) {
+    pub(crate) fn advance(&mut self, world: &mut World) {
+        self.enforce_grace_periods(world);
         let now = world.now();
         if self.now.swap(now.as_nanos(), Relaxed) != now.as_nanos() {
             self.progress.reset();
@@ -92,7 +110,11 @@ impl Bridge {
 
     /// Returns when to [advance](Self::advance) next.
     pub(crate) fn deadline(&self) -> Instant {
-        self.timers.peek().map_or(Instant::FAR_FUTURE, |it| it.0.0)
+        let timer = self
+            .timers
+            .peek()
+            .map_or(Instant::FAR_FUTURE, |Reverse((at, _))| *at);
+        self.grace_ends.values().copied().fold(timer, Instant::min)
     }
 
     /// Takes the world's notices, and runs one task or one turn of a node. Returns `false` if there was
@@ -105,13 +127,17 @@ impl Bridge {
         match self.executor.next() {
             Some(Ready::Task(id)) => self.poll(id, world),
             Some(Ready::Node(node)) => self.turn(node, world),
-            None => return false,
+            None => return self.introduce_next(world),
         }
         self.check_progress(world);
         true
     }
 
     fn poll(&mut self, id: TaskId, world: &mut World) {
+        if !self.executor.is_running(id) {
+            return;
+        }
+        timeline::enter(id.node, world);
         if let Some(node) = id.node
             && let Some(instance) = self.instances.get_mut(&node)
         {
@@ -119,21 +145,34 @@ impl Bridge {
                 instance.parked.push(id);
                 return;
             }
-            instance.clocks.sync(&world.process(node));
+            instance.sync(&mut world.process(node));
         }
         if let Err((role, trouble)) = self.executor.poll(id) {
             self.report(id.node, role, trouble, world);
+        }
+        if let Some(node) = id.node
+            && let Some(instance) = self.instances.get_mut(&node)
+        {
+            if let Some(disk) = &mut instance.disk {
+                disk.sync(&mut world.process(node));
+            }
+            self.check_hand_off(node, id, world);
         }
     }
 
     fn take_notices(&mut self, world: &mut World) {
         while let Some((node, notice)) = world.next_notice() {
+            timeline::enter(Some(node), world);
             match notice {
                 Notice::Started { joined } => self.start(node, joined, world),
                 Notice::Action(action, bytes) => self.deliver(node, action, bytes, world),
+                Notice::Ready if world.take_stop_request(node) => self.request_stop(node, world),
                 Notice::Ready => self.resume(node),
                 Notice::Stopped => self.stop(node, world),
-                Notice::Crashed => self.kill(node, world),
+                Notice::Crashed => {
+                    timeline::add("was killed");
+                    self.kill(node, world);
+                }
             }
         }
     }
@@ -182,11 +221,13 @@ impl Bridge {
         hosted: Hosted,
         clocks: Arc<HostClocks>,
     ) -> &mut Instance {
-        let wakeup = self.executor.wakeup(Ready::Node(node));
+        let wakeup = self.executor.queue.wakeup(Ready::Node(node));
         wakeup.wake_by_ref();
         let instance = Instance {
             hosted: Some(hosted),
             service: None,
+            main_task: None,
+            disk: None,
             clocks,
             wakeup,
             deadline: None,
@@ -198,23 +239,6 @@ impl Bridge {
         self.instances.entry(node).or_insert(instance)
     }
 
-    fn start(&mut self, node: usize, joined: bool, world: &mut World) {
-        self.kill(node, world);
-        self.register(node, world);
-        let (environment, clocks) = self.environment(node, world);
-        // It may have crashed again in the same instant.
-        let Some(started) = world.node(node) else {
-            return;
-        };
-        let (hosted, handle) = Hosted::attach(started, environment);
-        let state = StateCell::default();
-        let future = (self.launch)(handle.clone(), state.clone());
-        self.executor.spawn(Some(node), Role::Service, future);
-        let instance = self.install(node, hosted, clocks);
-        instance.service = Some(Service { handle, state });
-        instance.history.skips_join = joined;
-    }
-
     fn resume(&mut self, node: usize) {
         if let Some(instance) = self.instances.get_mut(&node) {
             instance.wakeup.wake_by_ref();
@@ -224,35 +248,20 @@ impl Bridge {
         }
     }
 
-    /// Ends a node's calls and subscriptions. Its tasks go on, so that they can finish.
-    fn stop(&mut self, node: usize, world: &mut World) {
-        self.resume(node);
-        let Some(instance) = self.instances.get_mut(&node) else {
-            return;
-        };
-        if let Some(hosted) = instance.hosted.take() {
-            hosted.stop(world.process(node).node());
-        }
-        let service = instance.service.take();
-        if let Err(panic) = self.executor.guard(|| drop(service)) {
-            self.report(Some(node), Role::Service, panic, world);
-        }
-    }
-
-    /// Drops a node's tasks and state.
-    fn kill(&mut self, node: usize, world: &mut World) {
-        let killed = self.executor.kill(node);
-        let instance = self.instances.remove(&node);
-        if let Err(panic) = killed.and(self.executor.guard(|| drop(instance))) {
-            self.report(Some(node), Role::Service, panic, world);
-        }
+    /// Returns `true` if a host has, or has had, this name.
+    pub(crate) fn knows(&self, name: &str) -> bool {
+        self.names
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .contains_key(name)
     }
 
     /// Returns the services of the nodes that are running or paused, by node index.
-    pub(crate) fn services(&self, world: &mut World) -> Vec<Service> {
+    pub(crate) fn services(&mut self, world: &mut World) -> Vec<Service> {
         let mut services = Vec::new();
-        for (&node, instance) in &self.instances {
-            instance.clocks.sync(&world.process(node));
+        for (&node, instance) in &mut self.instances {
+            timeline::enter(Some(node), world);
+            instance.sync(&mut world.process(node));
             services.extend(instance.service.clone());
         }
         services

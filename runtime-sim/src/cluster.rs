@@ -1,13 +1,24 @@
 //! What a test sees of the running services.
 
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
+use std::rc::Rc;
 use std::time::Duration;
 
 use serf_runtime::Handle;
 use serf_sim::{Instant, World};
 
 use crate::process::Service;
+
+/// What one check has looked for, in all of its calls.
+#[derive(Debug, Default)]
+pub(crate) struct Lookups {
+    pub(crate) has_found: Cell<bool>,
+    /// The names for which there was no service.
+    pub(crate) missed: RefCell<BTreeSet<String>>,
+}
 
 /// The nodes whose service has started, each with its handle and its state of type `S`.
 ///
@@ -16,13 +27,15 @@ pub struct Cluster<S> {
     services: Vec<Service>,
     elapsed: Duration,
     healed_for: Option<Duration>,
+    lookups: Rc<Lookups>,
     state: PhantomData<S>,
 }
 
 impl<S: 'static> Cluster<S> {
-    pub(crate) fn new(services: Vec<Service>, world: &World) -> Self {
+    pub(crate) fn new(services: Vec<Service>, lookups: Rc<Lookups>, world: &World) -> Self {
         Self {
             services,
+            lookups,
             elapsed: world.now().since(Instant::ZERO),
             healed_for: world.healed_since().map(|it| world.now().since(it)),
             state: PhantomData,
@@ -31,6 +44,10 @@ impl<S: 'static> Cluster<S> {
 
     /// Returns each node's handle and state, in the order of the scenario's node numbers.
     pub fn iter(&self) -> impl Iterator<Item = (&Handle, &S)> {
+        self.started().inspect(|_| self.lookups.has_found.set(true))
+    }
+
+    pub(crate) fn started(&self) -> impl Iterator<Item = (&Handle, &S)> {
         let services = self.services.iter();
         services.filter_map(|it| Some((&it.handle, it.state.get()?.downcast_ref()?)))
     }
@@ -38,7 +55,13 @@ impl<S: 'static> Cluster<S> {
     /// Returns the handle and state of the node with this name, such as `node-7`. Takes linear time.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<(&Handle, &S)> {
-        self.iter().find(|(handle, _)| handle.name() == name)
+        let found = self.started().find(|(handle, _)| handle.name() == name);
+        if found.is_some() {
+            self.lookups.has_found.set(true);
+        } else {
+            self.lookups.missed.borrow_mut().insert(name.to_owned());
+        }
+        found
     }
 
     /// Returns the simulated time at which this check began.

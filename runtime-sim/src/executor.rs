@@ -1,28 +1,20 @@
-//! The tasks of all nodes, and the queue of those that were woken. The seed decides their order.
+//! The tasks of all nodes. The seed decides the order in which they run.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, Location, catch_unwind};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Wake, Waker};
-use std::thread::{self, ThreadId};
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake as _};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use serf_runtime::testing::panics::{self, Watch};
 
-use crate::Result;
+use crate::wakers::{Queue, Ready, TaskId, Wakeup};
+use crate::{Result, foreign};
 
 pub(crate) type LocalFuture = Pin<Box<dyn Future<Output = Result>>>;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct TaskId {
-    /// `None` for a task of the test.
-    pub(crate) node: Option<usize>,
-    number: u64,
-}
 
 /// What a task is, for messages.
 #[derive(Debug, Clone, Copy)]
@@ -42,14 +34,6 @@ impl fmt::Display for Role {
     }
 }
 
-/// Something that has work to do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ready {
-    Task(TaskId),
-    /// A node has commands, output or an expired timer.
-    Node(usize),
-}
-
 /// How a task went wrong.
 #[derive(Debug)]
 pub(crate) enum Trouble {
@@ -57,48 +41,6 @@ pub(crate) enum Trouble {
     Panic(String),
     /// It is pending, and no waker is left.
     Abandoned,
-}
-
-struct Queue {
-    ready: Mutex<Vec<Ready>>,
-    thread: ThreadId,
-    /// Set once another thread has woken a task, which no seed repeats.
-    is_disturbed: AtomicBool,
-}
-
-impl Queue {
-    fn lock(&self) -> MutexGuard<'_, Vec<Ready>> {
-        self.ready.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The waker of a task or a node. It is in the queue at most once.
-pub(crate) struct Wakeup {
-    item: Ready,
-    is_queued: AtomicBool,
-    queue: Arc<Queue>,
-}
-
-impl Wakeup {
-    /// Lets the next wake-up queue it again.
-    pub(crate) fn rearm(&self) {
-        self.is_queued.store(false, Relaxed);
-    }
-}
-
-impl Wake for Wakeup {
-    fn wake(self: Arc<Self>) {
-        self.wake_by_ref();
-    }
-
-    fn wake_by_ref(self: &Arc<Self>) {
-        if !self.is_queued.swap(true, Relaxed) {
-            if thread::current().id() != self.queue.thread {
-                self.queue.is_disturbed.store(true, Relaxed);
-            }
-            self.queue.lock().push(self.item);
-        }
-    }
 }
 
 struct Task {
@@ -111,40 +53,30 @@ struct Task {
 pub(crate) struct Executor {
     tasks: BTreeMap<TaskId, Task>,
     spawned: u64,
-    queue: Arc<Queue>,
+    pub(crate) queue: Arc<Queue>,
+    /// The length of the queue after the last draw.
+    left_in_queue: usize,
     order: ChaCha8Rng,
     panics: Watch,
 }
 
 impl Executor {
     pub(crate) fn new(seed: u64) -> Self {
-        let queue = Queue {
-            ready: Mutex::default(),
-            thread: thread::current().id(),
-            is_disturbed: AtomicBool::new(false),
-        };
         Self {
             tasks: BTreeMap::new(),
             spawned: 0,
-            queue: Arc::new(queue),
+            left_in_queue: 0,
+            queue: Queue::new(),
             order: ChaCha8Rng::seed_from_u64(seed),
             panics: Watch::start(),
         }
-    }
-
-    pub(crate) fn wakeup(&self, item: Ready) -> Arc<Wakeup> {
-        Arc::new(Wakeup {
-            item,
-            is_queued: AtomicBool::new(false),
-            queue: Arc::clone(&self.queue),
-        })
     }
 
     pub(crate) fn spawn(&mut self, node: Option<usize>, role: Role, future: LocalFuture) -> TaskId {
         self.spawned += 1;
         let number = self.spawned;
         let id = TaskId { node, number };
-        let wakeup = self.wakeup(Ready::Task(id));
+        let wakeup = self.queue.wakeup(Ready::Task(id));
         wakeup.wake_by_ref();
         let task = Task {
             future,
@@ -163,6 +95,9 @@ impl Executor {
         if ready.is_empty() {
             return None;
         }
+        // Some channels wake their receivers in a random order, as tokio's `watch` does.
+        ready[self.left_in_queue..].sort_unstable();
+        self.left_in_queue = ready.len() - 1;
         let index = draw % ready.len() as u64;
         Some(ready.swap_remove(index as usize))
     }
@@ -180,14 +115,13 @@ impl Executor {
         let role = task.role;
         task.polls += 1;
         task.wakeup.rearm();
-        let waker = Waker::from(Arc::clone(&task.wakeup));
+        let waker = task.wakeup.lend();
         let polled = guard(&self.panics, || {
             task.future.as_mut().poll(&mut Context::from_waker(&waker))
         });
         drop(waker);
-        let can_wake = Arc::strong_count(&task.wakeup) > 1 || task.wakeup.is_queued.load(Relaxed);
         let ended = match polled {
-            Ok(Poll::Pending) if can_wake => return Ok(()),
+            Ok(Poll::Pending) if task.wakeup.can_wake() => return Ok(()),
             Ok(Poll::Pending) => Err(Trouble::Abandoned),
             Ok(Poll::Ready(result)) => result.map_err(|error| Trouble::Error(error.to_string())),
             Err(panic) => Err(panic),
@@ -202,25 +136,29 @@ impl Executor {
         guard(&self.panics, run)
     }
 
-    /// Drops all tasks of a node.
-    pub(crate) fn kill(&mut self, node: usize) -> Result<(), Trouble> {
+    /// Removes the oldest task of a node.
+    pub(crate) fn remove_task(&mut self, node: usize) -> Option<LocalFuture> {
+        let id = self.oldest_task(node)?;
+        self.tasks.remove(&id).map(|task| task.future)
+    }
+
+    pub(crate) fn has_tasks(&self, node: usize) -> bool {
+        self.oldest_task(node).is_some()
+    }
+
+    fn oldest_task(&self, node: usize) -> Option<TaskId> {
         let id = |number| TaskId {
             node: Some(node),
             number,
         };
-        while let Some((&first, _)) = self.tasks.range(id(0)..=id(u64::MAX)).next() {
-            let task = self.tasks.remove(&first);
-            self.guard(|| drop(task))?;
-        }
-        Ok(())
+        self.tasks
+            .range(id(0)..=id(u64::MAX))
+            .next()
+            .map(|(id, _)| *id)
     }
 
     pub(crate) fn is_running(&self, id: TaskId) -> bool {
         self.tasks.contains_key(&id)
-    }
-
-    pub(crate) fn is_disturbed(&self) -> bool {
-        self.queue.is_disturbed.load(Relaxed)
     }
 
     /// Returns the unfinished task that was spawned last. Earlier ones often wait for it.
@@ -245,9 +183,10 @@ impl Executor {
 fn guard<T>(panics: &Watch, run: impl FnOnce() -> T) -> Result<T, Trouble> {
     catch_unwind(AssertUnwindSafe(run)).map_err(|payload| {
         let text = panics::text(&*payload);
+        let advice = foreign::correction(text).unwrap_or_default();
         Trouble::Panic(match panics.last().filter(|it| it.text == text) {
-            Some(panic) => format!("panicked at {}: {text}", panic.location),
-            None => format!("panicked: {text}"),
+            Some(panic) => format!("panicked at {}: {text}{advice}", panic.location),
+            None => format!("panicked: {text}{advice}"),
         })
     })
 }

@@ -1,45 +1,91 @@
 //! Serf on its simulator: runs async code that takes a [`Handle`] on simulated nodes.
 //!
-//! A [`Simulation`] runs a service on every node of a [scenario](Trial), which comes from a file or from
-//! [`random_faults`]. [`sweep()`] runs a test with many seeds. The rest of the API is re-exported from
-//! `serf-runtime` and is the same on every runtime.
+//! A [`Simulation`] is a service with its checks. A [`Sweep`] runs it with many seeds, each under the faults that
+//! [`all_faults`] draws, and shrinks the first failure to a [scenario](Trial) that you can keep.
 //!
-//! # Determinism
+//! ```
+//! use std::time::Duration;
 //!
-//! The same seed repeats a run exactly, provided that the service is deterministic too. It takes timers, tasks,
-//! the time and random numbers from its handle ([`Handle::sleep`], [`Handle::spawn`], [`Handle::uptime`],
-//! [`Handle::random`]), and avoids threads, hash order and a `select!` that is not biased.
+//! use serf_sim_runtime::{Handle, Result, Simulation, Sweep, all_faults};
 //!
-//! # Source layout
+//! // The service announces itself, and withdraws when it is asked to stop.
+//! async fn start(node: Handle) -> Result<Handle> {
+//!     node.set_tag("ready", "yes").await?;
+//!     Ok(node)
+//! }
 //!
-//! - `simulation`, `cluster`, `faults`: the API
-//! - `bridge`: connects the nodes of a world to their handles and tasks
-//! - `process`: one run of a node's service, and what its commands mean to the checks
-//! - `executor`: the tasks, and the order in which they run
-//! - `program`: how a world calls this crate
-//! - `conformance`: nodes that start from their options, and raw sockets, for this project's tests
+//! async fn run(node: &Handle) -> Result {
+//!     node.stop_requested().await?;
+//!     node.remove_tag("ready").await?;
+//!     Ok(())
+//! }
+//!
+//! let simulation = || {
+//!     Simulation::new(start, run).after_healing(async |cluster| {
+//!         for (node, _) in cluster.iter() {
+//!             let members = node.members().await?;
+//!             let ready = members.iter().filter(|member| member.tag("ready").is_some());
+//!             assert_eq!(ready.count(), 10, "at {}", node.name());
+//!         }
+//!         Ok(())
+//!     })
+//! };
+//! let faults = |seed| all_faults(seed, 10, Duration::from_secs(60));
+//! Sweep::new(0..5).run(faults, simulation)?;
+//! # Ok::<(), serf_sim_runtime::SweepError>(())
+//! ```
+//!
+//! The rest of the API is re-exported from `serf-runtime`, and is the same on every runtime.
+//!
+//! # What a service has to do
+//!
+//! - Talk to its peers through its handle. A service with sockets of its own needs `serf-turmoil`.
+//! - Take timers, tasks, the time and random numbers from the handle: [`Handle::sleep`], [`Handle::timeout`],
+//!   [`Handle::spawn`], [`Handle::uptime`], [`Handle::wall_time`] and [`Handle::random`].
+//! - Avoid threads, hash order and a `select!` that is not biased.
+//! - End its tasks when the node stops.
+//!
+//! A run fails if it notices a foreign timer, task or thread, and a sweep fails if a seed does not repeat. The
+//! file `lints/clippy.toml` of this crate flags the calls that a run can miss, such as `Instant::now`.
+//!
+//! # Logs
+//!
+//! `SERF_LOG=info` prints the lines of [`tracing`], each with its node and the simulated time.
+//! `SERF_LOG_NODE=node-1,node-4` selects nodes. A subscriber of your own gets the fields `sim.node` and `sim.time`.
 
 #![forbid(unsafe_code)]
 
 mod bridge;
+mod checks;
 mod cluster;
 #[cfg(feature = "conformance")]
 #[doc(hidden)]
 pub mod conformance;
+mod disk;
 mod executor;
+mod explain;
 mod faults;
+mod foreign;
+mod log;
 mod process;
 mod program;
+mod shrink;
 mod simulation;
+mod sweeping;
+mod wakers;
 
 pub use cluster::Cluster;
-pub use faults::random_faults;
+pub use faults::{all_faults, faults_of, random_faults};
+pub use log::timeline::is_crashing;
 #[doc(inline)]
 pub use serf_runtime::testing::{SeedError, sweep};
 pub use serf_runtime::*;
+#[doc(inline)]
+pub use serf_sim::scenario::model::FaultKind;
 pub use serf_sim::scenario::{Report, Trial};
 pub use serf_sim::{self, Failure};
 pub use simulation::Simulation;
+pub use sweeping::{Sweep, SweepError};
 
 /// The result of a service or a check. An error fails the run.
 pub type Result<T = (), E = Box<dyn std::error::Error>> = std::result::Result<T, E>;

@@ -10,12 +10,16 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use serf_runtime::Handle;
+use serf_runtime::files::Store;
 use serf_runtime::hosted::{Accepted, Clocks, Hosted, Owner};
+use serf_runtime::serf_core::CommandId;
 use serf_sim::check::{Operation, What};
 use serf_sim::hosting::Process;
 use serf_sim::{Instant, KeyOperation, Node, QueryKey};
 
-use crate::executor::{TaskId, Wakeup};
+use crate::disk::Disk;
+use crate::log::messages;
+use crate::wakers::{TaskId, Wakeup};
 
 /// The state of a service, once it has started.
 pub(crate) type StateCell = Rc<OnceCell<Box<dyn Any>>>;
@@ -32,6 +36,10 @@ pub(crate) struct Instance {
     /// `None` once the node has stopped. Its tasks may still run.
     pub(crate) hosted: Option<Hosted>,
     pub(crate) service: Option<Service>,
+    /// The task that starts and runs the service.
+    pub(crate) main_task: Option<TaskId>,
+    /// `None` unless the node keeps a snapshot.
+    pub(crate) disk: Option<Disk>,
     pub(crate) clocks: Arc<HostClocks>,
     pub(crate) wakeup: Arc<Wakeup>,
     /// The simulated time of the node's next turn.
@@ -41,6 +49,16 @@ pub(crate) struct Instance {
     /// The tasks that were woken while the process was paused.
     pub(crate) parked: Vec<TaskId>,
     pub(crate) history: History,
+}
+
+impl Instance {
+    /// Updates what the service can read without a call to its node.
+    pub(crate) fn sync(&mut self, process: &mut Process<'_>) {
+        self.clocks.sync(process);
+        if let Some(disk) = &mut self.disk {
+            disk.sync(process);
+        }
+    }
 }
 
 /// What the application has asked of its node.
@@ -57,6 +75,9 @@ pub(crate) struct History {
 pub(crate) struct Reporter<'a> {
     pub(crate) process: Process<'a>,
     pub(crate) history: &'a mut History,
+    pub(crate) disk: Option<&'a mut Disk>,
+    /// Set by a command through which the node would have found its peers, had it not begun joined.
+    pub(crate) meets_peers: bool,
 }
 
 impl Reporter<'_> {
@@ -74,17 +95,34 @@ impl Owner for Reporter<'_> {
     fn has_joined(&mut self, seeds: &[SocketAddr]) -> bool {
         self.process.record_own_join();
         let is_first_join = std::mem::take(&mut self.history.skips_join);
+        self.meets_peers |= is_first_join;
         is_first_join
             && !seeds.is_empty()
             && seeds.iter().all(|seed| self.process.has_joined(*seed))
     }
 
+    fn save_state(&mut self) -> Option<Store> {
+        Some(self.disk.as_mut()?.save_keys(&mut self.process))
+    }
+
+    fn requested(&mut self, id: CommandId, to: &str, payload: &[u8]) {
+        messages::request(id, to, payload);
+    }
+
+    fn replied(&mut self, to: &str, payload: &[u8]) {
+        messages::reply(to, payload);
+    }
+
     fn accepted(&mut self, command: Accepted<'_>) {
+        messages::command(command);
         let process = &mut self.process;
         match command {
             Accepted::Join { replay: false } => process.record(Operation::Join),
             Accepted::Join { replay: true } => process.record(Operation::JoinReplaying),
-            Accepted::SetSeeds => process.record_own_join(),
+            Accepted::SetSeeds => {
+                self.meets_peers |= self.history.skips_join;
+                process.record_own_join();
+            }
             Accepted::Leave => {
                 self.history.has_asked_to_stop = true;
                 process.record(Operation::Leave);

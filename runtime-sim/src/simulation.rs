@@ -3,51 +3,37 @@
 use std::cell::RefCell;
 use std::fmt;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serf_runtime::Handle;
-use serf_sim::check::{Check, settling_time};
+use serf_runtime::testing::{self, Offspring, Purpose};
+use serf_sim::check::Check;
 use serf_sim::scenario::{Report, Trial};
-use serf_sim::{Action, Failure, Instant, StreamFailure, StreamInput, World};
+use serf_sim::{Failure, World};
 
-use crate::Result;
-use crate::bridge::{Bridge, ExternalIo, Launch};
+use crate::bridge::{Bridge, GRACE_PERIOD, Launch};
+use crate::checks::{Configure, FinalCheck, Invariant, Test, conclude};
 use crate::cluster::Cluster;
-use crate::executor::{LocalFuture, Role, Trouble};
-use crate::program::{APPLICATION, Entered, Program};
-
-/// How long the check after healing may take, and the wait for equal views if the settings give no bound.
-const CHECK_LIMIT: Duration = Duration::from_secs(600);
-
-/// The interval at which the end of that check is noticed.
-const CHECK_POLL: Duration = Duration::from_millis(10);
-
-type Configure = Box<dyn FnOnce(&mut World)>;
-type FinalCheck<S> = Box<dyn FnOnce(Cluster<S>) -> LocalFuture>;
+use crate::log::subscriber;
+use crate::log::timeline::{NODE_FILTER, Timeline};
+use crate::program::{APPLICATION, Entered};
+use crate::{Result, explain, foreign};
 
 /// A service with a state of type `S`, and the checks of a test.
 ///
 /// Each node runs the service when it starts. A crash drops the node's tasks and state, a pause suspends
-/// them, and a restart runs the service again.
+/// them, and a restart runs the service again. A graceful restart has a [grace period](Self::grace_period).
 #[must_use]
 pub struct Simulation<S> {
     launch: Launch,
+    grace_period: Duration,
     configure: Vec<Configure>,
     invariants: Vec<Invariant<S>>,
     after_healing: Vec<FinalCheck<S>>,
     #[cfg(feature = "report")]
     report: Option<std::path::PathBuf>,
 }
-
-struct Invariant<S> {
-    interval: Duration,
-    due: Instant,
-    /// Whether it has checked a service. If it never does, it proves nothing.
-    has_seen_service: bool,
-    check: Box<CheckFn<S>>,
-}
-
-type CheckFn<S> = dyn FnMut(&Cluster<S>) -> Result;
 
 impl<S: 'static> Simulation<S> {
     /// Describes a service: `start` creates a node's state, which the test can then see, and `run` uses it.
@@ -74,6 +60,7 @@ impl<S: 'static> Simulation<S> {
         });
         Self {
             launch,
+            grace_period: GRACE_PERIOD,
             configure: Vec::new(),
             invariants: Vec::new(),
             after_healing: Vec::new(),
@@ -85,6 +72,16 @@ impl<S: 'static> Simulation<S> {
     /// Changes the scenario's hosts before their nodes start, for example with [`World::configure_tags`].
     pub fn configure(mut self, configure: impl FnOnce(&mut World) + 'static) -> Self {
         self.configure.push(Box::new(configure));
+        self
+    }
+
+    /// Sets how long a service may take to stop. The default is 30 seconds.
+    ///
+    /// When the scenario makes a node leave or shut down, [`Handle::stop_requested`] completes first. The node then
+    /// works as before, until the service stops it or `run` returns. After this time it is killed. A service that has
+    /// never asked for the request is stopped at once.
+    pub fn grace_period(mut self, grace_period: Duration) -> Self {
+        self.grace_period = grace_period;
         self
     }
 
@@ -101,17 +98,13 @@ impl<S: 'static> Simulation<S> {
         check: impl FnMut(&Cluster<S>) -> Result + 'static,
     ) -> Self {
         assert!(!interval.is_zero(), "the interval is zero");
-        self.invariants.push(Invariant {
-            interval,
-            due: Instant::ZERO + interval,
-            has_seen_service: false,
-            check: Box::new(check),
-        });
+        self.invariants
+            .push(Invariant::new(interval, Box::new(check)));
         self
     }
 
     /// Runs `check` once the scenario is over and all views agree. An error or a panic fails the run, and so
-    /// does a fault that never ends, or a service that has not started by then.
+    /// does a fault that never ends, a service that has not started by then, or a cluster without any service.
     ///
     /// Time passes while it waits, for up to ten minutes, so it can call handles and poll a condition.
     pub fn after_healing(
@@ -124,8 +117,8 @@ impl<S: 'static> Simulation<S> {
         self
     }
 
-    /// Writes the HTML report of `serf-sim run --report` to this file, whether the run passes or fails. Needs
-    /// the feature `report`.
+    /// Writes the HTML report of `serf-sim run --report` to this file, whether the run passes or fails. It also has
+    /// the service's last 2,000 messages and log lines. Needs the feature `report`.
     #[cfg(feature = "report")]
     pub fn report(mut self, path: impl Into<std::path::PathBuf>) -> Self {
         self.report = Some(path.into());
@@ -140,180 +133,115 @@ impl<S: 'static> Simulation<S> {
     ///
     /// - a task panics;
     /// - the service returns an error, unless the simulator has stopped its node or makes it leave;
-    /// - a task can never finish, or keeps running without letting time pass.
+    /// - a task can never finish, or keeps running without letting time pass;
+    /// - the service is seen to use a timer, a task or a thread that does not come from its handle.
     ///
     /// Also fails if a check of the test or of the protocol does, or an expectation of the scenario. A scenario
-    /// with `expect.recovers` is refused.
+    /// with `expect.recovers` is refused, and so is a call inside a tokio runtime.
     pub fn run(self, scenario: &Trial, seed: u64) -> Result<Report, Failure> {
+        self.run_for_sweep(scenario, seed, seed)
+    }
+
+    /// `drawn_from` is the seed with which a sweep gets to this run. It can differ after shrinking.
+    #[cfg_attr(not(feature = "report"), expect(unused_mut, unused_variables))]
+    pub(crate) fn run_for_sweep(
+        mut self,
+        scenario: &Trial,
+        seed: u64,
+        drawn_from: u64,
+    ) -> Result<Report, Failure> {
+        let refuse = |expected, found| World::builder(seed).build().failure(expected, found);
         if scenario.recovers {
             let found = "`expect.recovers` ends a run with traffic that a service cannot tell from \
                          its own; remove it, and use `after_healing`";
-            let world = World::builder(seed).build();
-            return Err(world.failure("the scenario is valid", found.to_owned()));
+            return Err(refuse("the scenario is valid", found.to_owned()));
         }
-        #[cfg_attr(not(feature = "report"), expect(unused_mut))]
+        if let Some(found) = foreign::refusal() {
+            return Err(refuse(foreign::EXPECTED, found));
+        }
+
+        let purpose = testing::purpose();
+        let is_quiet = purpose.is_some_and(|purpose| purpose != Purpose::First);
+        let mut keeps_lines = purpose.is_some();
         let mut checks: Vec<Box<dyn Check>> = Vec::new();
         #[cfg(feature = "report")]
-        if self.report.is_some() {
+        let path = self
+            .report
+            .take()
+            .filter(|_| purpose != Some(Purpose::Rerun));
+        #[cfg(feature = "report")]
+        if path.is_some() {
+            keeps_lines = true;
             checks.push(Box::new(serf_sim::chronicle::Chronicle::default()));
         }
+        Timeline::begin(keeps_lines);
+        let logging = subscriber::install(is_quiet)
+            .map_err(|found| refuse("the environment is valid", found))?;
+        let (mut report, world, ended) = self.play(scenario, seed, checks);
+        drop(logging);
+        let timeline = Timeline::end();
+        if !is_quiet {
+            warn_of_unknown_nodes(&timeline.selected, &world);
+        }
+
+        report.failure = ended.clone().err().map(Into::into);
+        if ended.is_err() {
+            testing::explain(explain::details(scenario, &report, &timeline));
+        }
+        #[cfg(feature = "report")]
+        let ended = ended.and(path.map_or(Ok(()), |path| {
+            let repeat = testing::command(drawn_from);
+            explain::write_report(&path, &repeat, scenario, &report, &timeline, &world)
+        }));
+        ended.map(|()| report)
+    }
+
+    /// Runs the services and the checks, and drops them.
+    fn play(
+        self,
+        scenario: &Trial,
+        seed: u64,
+        checks: Vec<Box<dyn Check>>,
+    ) -> (Report, World, Result<(), Failure>) {
+        let mut bridge = Bridge::new(seed, self.launch);
+        bridge.grace_period = self.grace_period;
+        let queue = Arc::clone(&bridge.executor.queue);
         let test = Rc::new(RefCell::new(Test {
-            bridge: Bridge::new(seed, self.launch),
+            bridge,
             configure: self.configure,
             invariants: self.invariants,
         }));
-        let _entered = Entered::new(test.clone());
-        let (mut report, mut world) = scenario.run_hosting(seed, checks, APPLICATION);
-        let ended = match report.failure.clone() {
+        let offspring = Offspring::watch();
+        let entered = Entered::new(test.clone());
+        let (report, mut world) = scenario.run_hosting(seed, checks, APPLICATION);
+        let mut ended = match report.failure.clone() {
             Some(wrong) => Err(world.failure(&wrong.expected, wrong.found)),
             None => conclude(&test, self.after_healing, scenario, &mut world),
         };
-        report.failure = ended.clone().err().map(Into::into);
-        #[cfg(feature = "report")]
-        let ended = match &self.report {
-            Some(path) => ended.and(write_report(path, scenario, &report, &world)),
-            None => ended,
-        };
-        ended.map(|()| report)
+        test.borrow_mut().bridge.kill_all(&mut world);
+        drop((entered, test));
+
+        if let Some(found) = foreign::remains(&queue, offspring.as_ref(), &world) {
+            match &mut ended {
+                Ok(()) => ended = Err(world.failure(foreign::EXPECTED, found)),
+                Err(failure) if failure.found.contains(foreign::ADVICE) => {}
+                Err(failure) => failure.found += &format!("; the likely cause: {found}"),
+            }
+        }
+        (report, world, ended)
+    }
+}
+
+fn warn_of_unknown_nodes(selected: &[String], world: &World) {
+    for name in selected {
+        if name != "test" && !(0..world.len()).any(|node| world.name(node) == name.as_str()) {
+            eprintln!("warning: {NODE_FILTER} has '{name}', but no node has that name");
+        }
     }
 }
 
 impl<S> fmt::Debug for Simulation<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Simulation").finish_non_exhaustive()
-    }
-}
-
-#[cfg(feature = "report")]
-fn write_report(
-    path: &std::path::Path,
-    scenario: &Trial,
-    report: &Report,
-    world: &World,
-) -> Result<(), Failure> {
-    let repeat = serf_runtime::testing::command(report.seed);
-    let page =
-        serf_sim_report::Page::new("service", scenario, report, world.find_check(), &repeat).html();
-    std::fs::write(path, page).map_err(|error| {
-        world.failure(
-            "the report is written",
-            format!("{}: {error}", path.display()),
-        )
-    })
-}
-
-/// Runs the checks after healing, and stops the services.
-fn conclude<S: 'static>(
-    test: &RefCell<Test<S>>,
-    checks: Vec<FinalCheck<S>>,
-    scenario: &Trial,
-    world: &mut World,
-) -> Result<(), Failure> {
-    const EXPECTED: &str = "the check after healing runs";
-    for check in checks {
-        if world.healed_since().is_none() {
-            let found = "a fault still lasts when the scenario ends";
-            return Err(world.failure(EXPECTED, found.to_owned()));
-        }
-        let params = scenario.params().ok();
-        let settling = params.and_then(|it| settling_time(&it, world.len()));
-        world.run_until_converged(settling.unwrap_or(CHECK_LIMIT))?;
-        let services = test.borrow().bridge.services(world);
-        if let Some(late) = services.iter().find(|it| it.state.get().is_none()) {
-            let found = format!("the service of {} has not started", late.handle.name());
-            return Err(world.failure(EXPECTED, found));
-        }
-        let future = check(Cluster::new(services, world));
-        let task = test
-            .borrow_mut()
-            .bridge
-            .executor
-            .spawn(None, Role::Test, future);
-        world.wake_application();
-        let limit = world.now() + CHECK_LIMIT;
-        while test.borrow().bridge.executor.is_running(task) {
-            if world.now() >= limit {
-                let found = format!("it has not finished within {CHECK_LIMIT:?}");
-                return Err(world.failure(EXPECTED, found));
-            }
-            world.run_for(CHECK_POLL)?;
-        }
-    }
-    world.run_for(Duration::ZERO)?;
-    let mut test = test.borrow_mut();
-    let has_idle_invariant = test.invariants.iter().any(|it| !it.has_seen_service);
-    // The checks may hold handles or channels that a task waits for.
-    test.invariants.clear();
-    test.bridge.finish(world);
-    drop(test);
-    world.run_for(Duration::ZERO)?;
-    if has_idle_invariant {
-        let found = "its interval is longer than the run, or no service has started";
-        return Err(world.failure("each invariant is checked", found.to_owned()));
-    }
-    Ok(())
-}
-
-/// A running simulation.
-struct Test<S> {
-    bridge: Bridge,
-    configure: Vec<Configure>,
-    invariants: Vec<Invariant<S>>,
-}
-
-impl<S: 'static> Test<S> {
-    /// Runs one invariant that is due. Returns `false` if there is none.
-    fn check_invariant(&mut self, world: &mut World) -> bool {
-        let now = world.now();
-        let Some(invariant) = self.invariants.iter_mut().find(|it| it.due <= now) else {
-            return false;
-        };
-        invariant.due = now + invariant.interval;
-        let cluster = Cluster::new(self.bridge.services(world), world);
-        invariant.has_seen_service |= cluster.iter().next().is_some();
-        let trouble = match self.bridge.executor.guard(|| (invariant.check)(&cluster)) {
-            Ok(Ok(())) => return true,
-            Ok(Err(error)) => Trouble::Error(error.to_string()),
-            Err(panic) => panic,
-        };
-        self.bridge.report(None, Role::Test, trouble, world);
-        true
-    }
-
-    /// Fails one connection to an address that no host has. Returns `false` if there is none.
-    fn fail_connection(&mut self, world: &mut World) -> bool {
-        let Some(ExternalIo { node, action, .. }) = self.bridge.external.pop_front() else {
-            return false;
-        };
-        if let Action::OpenStream { id, .. } = action {
-            let failed = StreamInput::Failed(StreamFailure::Unreachable);
-            world.process(node).stream_input(id, failed);
-        }
-        true
-    }
-}
-
-impl<S: 'static> Program for Test<S> {
-    fn configure(&mut self, world: &mut World) {
-        for configure in self.configure.drain(..) {
-            configure(world);
-        }
-        for node in 0..world.len() {
-            self.bridge.register(node, world);
-        }
-    }
-
-    fn run(&mut self, world: &mut World) -> Instant {
-        self.bridge.advance(world);
-        while !world.has_failed() {
-            let has_worked = self.bridge.step(world)
-                || self.fail_connection(world)
-                || self.check_invariant(world);
-            if !has_worked {
-                break;
-            }
-        }
-        let invariants = self.invariants.iter().map(|it| it.due);
-        invariants.fold(self.bridge.deadline(), Instant::min)
     }
 }

@@ -4,11 +4,11 @@ use serf_sim::World;
 
 use super::Bridge;
 use crate::executor::{Role, Trouble};
+use crate::foreign;
 
 const NO_ERROR: &str = "no service returns an error";
 const NO_PANIC: &str = "no task panics";
 const FINISHES: &str = "every task can finish";
-const ONE_THREAD: &str = "the service runs on the simulator's thread";
 
 /// The steps that one instant may take: this many, and more for each node.
 const STEPS: u64 = 1_000_000;
@@ -74,9 +74,8 @@ impl Bridge {
 
     /// Fails the run if its tasks keep each other busy, so that time cannot pass.
     pub(super) fn check_progress(&mut self, world: &mut World) {
-        if self.executor.is_disturbed() {
-            let found = "another thread woke a task; use the handle's `sleep` and `spawn`";
-            return world.fail(ONE_THREAD, found.to_owned());
+        if let Some(found) = foreign::intrusion(&self.executor.queue, world) {
+            return world.fail(foreign::EXPECTED, found);
         }
         self.progress.steps += 1;
         let limit = STEPS + STEPS_PER_NODE * world.len() as u64;
@@ -105,7 +104,8 @@ impl Bridge {
             let task = describe(id.node, role, world);
             let found = format!(
                 "{task} still waits after its node has stopped: it is deadlocked, or it must also \
-                 wait for `Handle::stopped`"
+                 wait for `Handle::stopped`. If it waits for another runtime or a thread, {}",
+                foreign::ADVICE
             );
             world.fail(FINISHES, found);
         }

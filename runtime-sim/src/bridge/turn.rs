@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::task::{Context, Wake as _, Waker};
 
 use serf_runtime::hosted::Owner as _;
-use serf_sim::{Action, State, World};
+use serf_runtime::testing::record_step;
+use serf_sim::{Action, Instant, State, World};
 
 use super::{Bridge, ExternalIo};
 use crate::executor::Role;
+use crate::log::{messages, timeline};
 use crate::process::Reporter;
 
 impl Bridge {
@@ -44,6 +46,7 @@ impl Bridge {
                 hosted.wake(running, now);
                 instance.wakeup.wake_by_ref();
             }
+            messages::delivery(&action);
             hosted.deliver(action, running);
         }
     }
@@ -74,6 +77,7 @@ impl Bridge {
         let deadline = process.node().and_then(|running| hosted.settle(running));
         let deadline = deadline.map(|local| process.world_time(local));
         process.watch(hosted.needs_every_turn());
+        record_turn(node, deadline, world);
         if instance.deadline != deadline {
             instance.deadline = deadline;
             if let Some(at) = deadline {
@@ -84,6 +88,7 @@ impl Bridge {
 
     /// Passes the application's commands to a running node. Returns `true` if it must be drained.
     fn exchange(&mut self, node: usize, world: &mut World) -> bool {
+        timeline::enter(Some(node), world);
         let Some(instance) = self.instances.get_mut(&node) else {
             return false;
         };
@@ -99,6 +104,8 @@ impl Bridge {
         let mut reporter = Reporter {
             process: world.process(node),
             history: &mut instance.history,
+            disk: instance.disk.as_mut(),
+            meets_peers: false,
         };
         let now = reporter.process.now();
         hosted.wake(reporter.node(), now);
@@ -115,6 +122,22 @@ impl Bridge {
             let role = Role::Spawned(task.spawned_at);
             self.executor.spawn(Some(node), role, future);
         }
-        hosted.poll(&mut reporter, cx)
+        let has_worked = hosted.poll(&mut reporter, cx);
+        if reporter.meets_peers {
+            self.introductions.introduce(hosted, reporter.node());
+        }
+        has_worked
     }
+}
+
+/// Records the effect of a turn for the comparison of two runs: the node's next timer, and all that it has sent.
+fn record_turn(node: usize, deadline: Option<Instant>, world: &World) {
+    let digest = world.trace_hash().hash ^ deadline.map_or(0, Instant::as_nanos);
+    let now = world.now().since(Instant::ZERO);
+    record_step(
+        now,
+        world.name(node),
+        "set a timer or used its node",
+        &digest.to_le_bytes(),
+    );
 }

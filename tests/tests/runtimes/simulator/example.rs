@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use serf_sim_runtime::{Event, EventFilter, Handle, Result, View};
-use serf_sim_runtime::{SeedError, Simulation, random_faults, sweep};
+use serf_sim_runtime::{Simulation, Sweep, SweepError, all_faults};
 
 /// The service: each instance calls the owner of a random key once a second.
 struct Service {
@@ -46,19 +46,18 @@ impl Service {
     }
 }
 
-#[test]
-fn all_instances_serve_again_after_any_faults() -> Result<(), SeedError> {
-    sweep(0..3, |seed| {
-        let scenario = random_faults(seed, 40, Duration::from_secs(60));
-        Simulation::new(Service::start, Service::run)
-            .after_healing(async |cluster| {
-                for (node, service) in cluster.iter() {
-                    assert_eq!(service.view.alive().len(), 40, "at {}", node.name());
-                    assert!(service.replies.get() > 0, "at {}", node.name());
-                }
-                Ok(())
-            })
-            .run(&scenario, seed)?;
+fn simulation() -> Simulation<Service> {
+    Simulation::new(Service::start, Service::run).after_healing(async |cluster| {
+        for (node, service) in cluster.iter() {
+            assert_eq!(service.view.alive().len(), 40, "at {}", node.name());
+            assert!(service.replies.get() > 0, "at {}", node.name());
+        }
         Ok(())
     })
+}
+
+#[test]
+fn all_instances_serve_again_after_any_faults() -> Result<(), SweepError> {
+    let faults = |seed| all_faults(seed, 40, Duration::from_secs(60));
+    Sweep::new(0..3).run(faults, simulation)
 }

@@ -8,7 +8,7 @@ use async_channel::bounded;
 use futures_lite::future::yield_now;
 use serf_sim_runtime::{Handle, Options, Result, Simulation, sweep};
 
-use super::{SECOND, scenario, stateless};
+use super::{SECOND, assert_mentions, scenario, stateless};
 
 /// Runs `bug` on one of three nodes, and returns the failure's text.
 fn failure_of(bug: impl AsyncFn(&Handle) -> Result + 'static) -> String {
@@ -20,13 +20,6 @@ fn failure_of(bug: impl AsyncFn(&Handle) -> Result + 'static) -> String {
         Ok(node.ended().await?)
     });
     service.run(&scenario(3, ""), 1).unwrap_err().to_string()
-}
-
-#[track_caller]
-fn assert_mentions(text: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(text.contains(part), "{text:?} should mention {part:?}");
-    }
 }
 
 #[test]
@@ -176,4 +169,25 @@ fn the_scenarios_expectations_judge_the_services_traffic() {
     let limited = scenario(3, "expect.bytes_per_node_per_second = 500");
     let failure = chatty.run(&limited, 1).unwrap_err().to_string();
     assert_mentions(&failure, &["500 bytes per second at most"]);
+}
+
+#[test]
+fn a_check_that_finds_no_service_fails_the_run() {
+    let gone = stateless(async |node| {
+        node.shutdown().await;
+        Ok(())
+    });
+    let failure = gone
+        .after_healing(async |_| Ok(()))
+        .run(&scenario(3, ""), 1);
+    assert_mentions(&failure.unwrap_err().found, &["no service is running"]);
+
+    let misspelt = stateless(async |_| Ok(())).every(SECOND, |cluster| {
+        cluster.get("node1").map_or(Ok(()), |_| Err("wrong".into()))
+    });
+    let failure = misspelt.run(&scenario(3, ""), 1);
+    assert_mentions(
+        &failure.unwrap_err().found,
+        &["'node1', but no node has that name"],
+    );
 }

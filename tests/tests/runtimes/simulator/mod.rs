@@ -3,8 +3,13 @@
 mod example;
 mod failures;
 mod faults;
+mod foreign;
+mod life;
+mod like_tokio;
 mod planted_bug;
 mod runs;
+mod subscriber;
+mod sweeps;
 
 mod conformance {
     serf_tests::conformance!(serf_tests::runtimes::Simulator, simulated);
@@ -25,4 +30,11 @@ fn scenario(nodes: usize, keys: &str) -> Trial {
 /// Returns a service whose only state is its handle.
 fn stateless(run: impl AsyncFn(&Handle) -> Result + 'static) -> Simulation<Handle> {
     Simulation::new(async |node| -> Result<Handle> { Ok(node) }, run)
+}
+
+#[track_caller]
+fn assert_mentions(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{text:?} should mention {part:?}");
+    }
 }

@@ -73,6 +73,10 @@ fn a_failed_run_writes_its_report() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("run.html");
     let service = stateless(async |node| {
+        tracing::info!("warming <up>");
+        if node.name() == "node-1" {
+            node.send("node-2", b"<hello>").await?;
+        }
         node.sleep(30 * SECOND).await?;
         Err("the <cache> is stale".into())
     });
@@ -86,7 +90,9 @@ fn a_failed_run_writes_its_report() {
         "the &lt;cache&gt; is stale",
         "SERF_SEEDS=9",
         "<svg",
-        "partition",
+        "partition of node-0",
+        "INFO warming &lt;up&gt;",
+        "got a message from node-1: &quot;&lt;hello&gt;",
     ] {
         assert!(page.contains(part), "{part}");
     }

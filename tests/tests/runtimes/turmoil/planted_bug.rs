@@ -4,7 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use serf_turmoil::{Event, Handle, LamportTime, Options, bind, run_for, sweep, turmoil};
+use serf_turmoil::{
+    Event, Handle, LamportTime, Options, bind, run_for, sweep, sweep_in_parallel, turmoil,
+};
 
 type Setting = (LamportTime, String);
 type Merge = fn(Setting, Setting) -> Setting;
@@ -60,6 +62,23 @@ fn a_sweep_finds_the_bug_and_its_seed_replays_it() -> turmoil::Result {
 
     let replayed = nodes_agree(found.seed, LAST_ARRIVAL_WINS).unwrap_err();
     assert_eq!(replayed.to_string(), found.reason);
+    assert!(found.repeats);
 
-    Ok(sweep(0..100, |seed| nodes_agree(seed, HIGHEST_TIME_WINS))?)
+    Ok(sweep_in_parallel(0..100, |seed| {
+        nodes_agree(seed, HIGHEST_TIME_WINS)
+    })?)
+}
+
+#[test]
+fn a_seed_that_does_not_repeat_names_the_host_that_first_differs() {
+    let mut other_seeds = 0..;
+    let found = sweep(0..1, |_| {
+        nodes_agree(other_seeds.next().unwrap(), HIGHEST_TIME_WINS)?;
+        Err("wrong".into())
+    });
+    let details = found.unwrap_err().details;
+    assert!(
+        details.contains("does not repeat") && details.contains("s, web-"),
+        "{details}"
+    );
 }

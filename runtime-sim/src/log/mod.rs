@@ -1,0 +1,11 @@
+//! What the services of a run log and send, each line with its node and the simulated time.
+//!
+//! - `timeline`: the node whose code is running, and the latest lines
+//! - `messages`: the lines for a service's commands and messages
+//! - `subscriber`: receives the lines of `tracing`
+//! - `stamp`: passes those on to the test's own subscriber
+
+pub(crate) mod messages;
+mod stamp;
+pub(crate) mod subscriber;
+pub(crate) mod timeline;

@@ -1,0 +1,148 @@
+//! The node whose code is running on this thread, and the latest lines of the run.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::time::Duration;
+use std::{env, fmt};
+
+use serf_runtime::Name;
+use serf_runtime::testing::panics;
+use serf_sim::{Instant, World};
+
+/// The environment variable that selects nodes, by names that are separated by commas.
+pub(crate) const NODE_FILTER: &str = "SERF_LOG_NODE";
+
+/// The number of lines that a run keeps.
+const MAX_LINES: usize = 2_000;
+
+thread_local! {
+    static PLACE: RefCell<Place> = RefCell::default();
+    static TIMELINE: RefCell<Timeline> = RefCell::default();
+    static IS_CRASHING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Where and when code runs.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Place {
+    pub(crate) at: Duration,
+    /// `None` in the test's checks.
+    pub(crate) node: Option<Name>,
+}
+
+impl Place {
+    pub(crate) fn current() -> Self {
+        PLACE.with_borrow(Self::clone)
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.node.as_deref().unwrap_or("test")
+    }
+
+    pub(crate) fn time(&self) -> String {
+        format!("{:.6}s", self.at.as_secs_f64())
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Line {
+    pub(crate) place: Place,
+    pub(crate) text: String,
+}
+
+impl fmt::Display for Line {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{:>11} {} {}",
+            self.place.time(),
+            self.place.name(),
+            self.text
+        )
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Timeline {
+    is_kept: bool,
+    /// The nodes whose lines are wanted. All are if it is empty.
+    pub(crate) selected: Vec<String>,
+    pub(crate) lines: VecDeque<Line>,
+    /// The number of lines, including those that were dropped.
+    pub(crate) total: u64,
+}
+
+impl Timeline {
+    /// Starts that of a new run. Unless it `is_kept`, no line is formatted.
+    pub(crate) fn begin(is_kept: bool) {
+        let filter = env::var(NODE_FILTER).unwrap_or_default();
+        let names = filter
+            .split(',')
+            .map(str::trim)
+            .filter(|name| !name.is_empty());
+        PLACE.take();
+        TIMELINE.set(Self {
+            is_kept,
+            selected: names.map(str::to_owned).collect(),
+            ..Self::default()
+        });
+    }
+
+    pub(crate) fn end() -> Self {
+        TIMELINE.take()
+    }
+}
+
+/// Attributes what follows to a node, or to the test.
+pub(crate) fn enter(node: Option<usize>, world: &World) {
+    PLACE.set(Place {
+        at: world.now().since(Instant::ZERO),
+        node: node.map(|index| world.name(index).clone()),
+    });
+}
+
+pub(super) fn is_kept() -> bool {
+    TIMELINE.with_borrow(|timeline| timeline.is_kept)
+}
+
+/// Returns `true` if the lines of the running code are wanted.
+pub(super) fn is_selected() -> bool {
+    let is_current = |name: &String| PLACE.with_borrow(|place| place.name() == name);
+    !is_crashing()
+        && TIMELINE.with_borrow(|timeline| {
+            timeline.selected.is_empty() || timeline.selected.iter().any(is_current)
+        })
+}
+
+/// Adds a line of the running node, if it is wanted.
+pub(crate) fn add(text: impl fmt::Display) {
+    if !is_kept() || !is_selected() {
+        return;
+    }
+    let line = Line {
+        place: Place::current(),
+        text: text.to_string(),
+    };
+    TIMELINE.with_borrow_mut(|timeline| {
+        if timeline.lines.len() == MAX_LINES {
+            timeline.lines.pop_front();
+        }
+        timeline.lines.push_back(line);
+        timeline.total += 1;
+    });
+}
+
+/// Frees a part of a killed process. Its destructors would not have run, so their panics and lines do not count.
+pub(crate) fn discard<T>(value: T) {
+    let was_crashing = IS_CRASHING.replace(true);
+    panics::discard(value);
+    IS_CRASHING.set(was_crashing);
+}
+
+/// Returns `true` while the simulator drops the tasks and the state of a process that was killed.
+///
+/// A real crash runs no destructor. So whatever one does to the node, its store or the log has no effect. If
+/// your test has a fake of an outside system, such as a database, let it ignore calls while this is `true`.
+#[must_use]
+pub fn is_crashing() -> bool {
+    IS_CRASHING.get()
+}

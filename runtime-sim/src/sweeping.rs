@@ -1,0 +1,208 @@
+//! Runs a simulation with many seeds, and shrinks the first failure.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::num::NonZeroUsize;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use serf_runtime::testing::{self, Attempt, Purpose, SeedError};
+use serf_sim::scenario::Trial;
+use serf_sim::scenario::model::Model;
+use tracing::{Dispatch, dispatcher};
+
+use crate::shrink::{shrink, signature};
+use crate::simulation::Simulation;
+
+const SHRINK_RUNS: usize = 200;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Runs a [`Simulation`] with many seeds on all cores, and shrinks the first failure.
+///
+/// It checks that runs repeat: those of a failing seed, of the first seed and of every eleventh. The result does
+/// not depend on the number of threads. The [crate's documentation](crate) has an example.
+///
+/// | Environment variable | Effect |
+/// |---|---|
+/// | `SERF_SEEDS` | Replaces the range: `7` runs one seed, and `0..1000` a thousand |
+/// | `SERF_SHARD` | `0/4` to `3/4` each run every fourth seed |
+/// | `SERF_TIME_BUDGET` | `10m` starts no further seed after ten minutes |
+/// | `SERF_THREADS` | The number of threads, unless the test sets it |
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct Sweep {
+    seeds: Range<u64>,
+    threads: Option<NonZeroUsize>,
+    shrink_runs: usize,
+}
+
+impl Sweep {
+    /// Creates a sweep of these seeds.
+    pub fn new(seeds: Range<u64>) -> Self {
+        Self {
+            seeds,
+            threads: None,
+            shrink_runs: SHRINK_RUNS,
+        }
+    }
+
+    /// Sets the number of threads, each of which holds one cluster in memory. Zero restores the default.
+    pub fn threads(mut self, threads: usize) -> Self {
+        self.threads = NonZeroUsize::new(threads);
+        self
+    }
+
+    /// Sets how many runs shrinking may take. The default is 200.
+    pub fn shrink_runs(mut self, runs: usize) -> Self {
+        self.shrink_runs = runs;
+        self
+    }
+
+    /// Runs each seed's `scenario` on a new `simulation`. Create all state of the test inside that function.
+    ///
+    /// # Errors
+    /// Returns the failure of the lowest seed. A seed also fails if two of its runs differ, or if anything in it
+    /// panics, even if that is caught.
+    ///
+    /// # Panics
+    /// Panics if an environment variable is malformed, or there is no seed to run.
+    pub fn run<S: 'static>(
+        self,
+        scenario: impl Fn(u64) -> Trial + Sync,
+        simulation: impl Fn() -> Simulation<S> + Sync,
+    ) -> Result<(), SweepError> {
+        let subscriber = dispatcher::get_default(Dispatch::clone);
+        let run = |trial: &Trial, seed, drawn_from| -> crate::Result {
+            dispatcher::with_default(&subscriber, || {
+                simulation().run_for_sweep(trial, seed, drawn_from)
+            })?;
+            Ok(())
+        };
+        let test = |seed| run(&scenario(seed), seed, seed);
+        let Err(failure) = testing::sweep_in_parallel(self.seeds.clone(), self.threads, test)
+        else {
+            return Ok(());
+        };
+        // As before, the runs are on another thread, which is outside of the caller's async runtime.
+        let mut errors = testing::on_threads(1, || {
+            let attempt = |purpose, model: &Model, seed| {
+                Attempt::run(purpose, || run(&model.clone().into(), seed, failure.seed))
+            };
+            self.investigate(failure.clone(), scenario(failure.seed).model(), &attempt)
+        });
+        Err(errors.swap_remove(0))
+    }
+
+    fn investigate(
+        &self,
+        mut failure: SeedError,
+        original: Model,
+        attempt: &dyn Fn(Purpose, &Model, u64) -> Attempt,
+    ) -> SweepError {
+        let faults_before = original.faults.len();
+        let (mut model, seed) = if failure.repeats {
+            self.shrink(&failure, original, attempt)
+        } else {
+            (original, failure.seed)
+        };
+        model.seed = seed & i64::MAX as u64;
+        // This also replaces the report of whichever seed ended last.
+        let last = attempt(Purpose::Report, &model, seed);
+        let mut shrunk = None;
+        match last.failure() {
+            _ if !failure.repeats => {}
+            Some(reason) => {
+                failure.details = format!(
+                    "Shrunk to {} of {faults_before} faults: {reason}\n{}\n\n\
+                     To keep it as a regression test:\n\n\
+                     let scenario = Trial::parse(r#\"\n{}\"#)?;\n\
+                     simulation().run(&scenario, {seed})?;",
+                    model.faults.len(),
+                    last.details(),
+                    model.to_toml().replace("\n\n", "\n"),
+                );
+                shrunk = Some((model.into(), seed));
+            }
+            None => {
+                failure.repeats = false;
+                failure.details +=
+                    "\n\nA shrunk run does not repeat, so the test is not deterministic.";
+            }
+        }
+        SweepError(Box::new(Found { failure, shrunk }))
+    }
+
+    fn shrink(
+        &self,
+        failure: &SeedError,
+        original: Model,
+        attempt: &dyn Fn(Purpose, &Model, u64) -> Attempt,
+    ) -> (Model, u64) {
+        let names = original.names();
+        let wanted = signature(&failure.reason, &names);
+        let mut tried = BTreeMap::new();
+        let mut reported = Instant::now();
+        shrink(original, failure.seed, |candidate, seed| {
+            let runs = tried.len();
+            if runs >= self.shrink_runs {
+                return false;
+            }
+            if reported.elapsed() >= PROGRESS_INTERVAL {
+                reported = Instant::now();
+                testing::show_progress(&format!(
+                    "seed {} failed; shrinking it, run {runs} of at most {}",
+                    failure.seed, self.shrink_runs
+                ));
+            }
+            *tried.entry((candidate.to_toml(), seed)).or_insert_with(|| {
+                let rerun = attempt(Purpose::Rerun, candidate, seed);
+                rerun
+                    .failure()
+                    .is_some_and(|reason| signature(reason, &names) == wanted)
+            })
+        })
+    }
+}
+
+/// The first failure of a [`Sweep`]. `Debug` prints the same as `Display`, so a test can return it.
+#[derive(Clone, PartialEq)]
+pub struct SweepError(Box<Found>);
+
+#[derive(Clone, PartialEq)]
+struct Found {
+    failure: SeedError,
+    shrunk: Option<(Trial, u64)>,
+}
+
+impl SweepError {
+    /// Returns the seed that failed, and why.
+    #[must_use]
+    pub fn failure(&self) -> &SeedError {
+        &self.0.failure
+    }
+
+    /// Returns the smallest scenario that was found to fail alike, and its seed. Returns `None` if the failure
+    /// does not repeat.
+    #[must_use]
+    pub fn shrunk(&self) -> Option<(&Trial, u64)> {
+        self.0
+            .shrunk
+            .as_ref()
+            .map(|(scenario, seed)| (scenario, *seed))
+    }
+}
+
+impl fmt::Display for SweepError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.failure.fmt(f)
+    }
+}
+
+impl fmt::Debug for SweepError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl std::error::Error for SweepError {}
