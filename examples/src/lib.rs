@@ -3,6 +3,7 @@
 //! - [`chat`]: a chat built on user events.
 //! - [`cache`]: a sharded cache that follows the membership, built on key ownership and requests.
 //! - [`service`]: a replicated service, which is tested in a simulation.
+//! - [`scheduler`]: delayed jobs with a hand-over on SIGTERM, and three bugs for the simulator to find.
 //!
 //! The first two are there as `chat-tokio`, `chat-smol`, `chat-glommio` and so on, and they mix in one
 //! cluster. `std-threads` is a member that uses no runtime, only `serf-core` and the standard
@@ -17,6 +18,7 @@
 
 pub mod cache;
 pub mod chat;
+pub mod scheduler;
 pub mod service;
 
 use std::fmt;

@@ -277,3 +277,33 @@ fn where_too_little_memory_may_be_locked_the_program_says_how_to_raise_the_limit
         assert!(said.contains(words), "{said:?} should have {words:?}");
     }
 }
+
+#[test]
+fn the_scheduler_hands_its_jobs_over_on_sigterm() {
+    let path = env!("CARGO_BIN_EXE_scheduler");
+    let seed = "127.86.9.1:7946";
+    let mut one = Program::start(path, "one", &["one", seed, seed]);
+    one.types("7 3600");
+    one.says("job 7 is at one");
+    let mut two = Program::start(path, "two", &["two", "127.86.9.2:7946", seed]);
+    two.says("ready");
+    let mut job = 100;
+    eventually("one knows two", || {
+        job += 1;
+        one.types(&format!("{job} 3600"));
+        one.says(&format!("job {job} ")).ends_with("is at two")
+    });
+
+    let kill = format!("kill -TERM {}", one.child.id());
+    assert!(
+        Command::new("sh")
+            .args(["-c", &kill])
+            .status()
+            .unwrap()
+            .success()
+    );
+    two.says("job 7: Accepted");
+    assert!(one.child.wait().unwrap().success());
+    two.types("8 0");
+    two.says("job 8: Due");
+}

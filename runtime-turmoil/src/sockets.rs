@@ -51,7 +51,10 @@ impl adapter::Simulated for Turmoil {
         let tcp = TcpListener::bind((ip, addr.port())).await;
         let reachable = SocketAddr::new(if ip.is_loopback() { ip } else { host }, addr.port());
         Ok(adapter::Bound {
-            datagrams: Datagrams { socket: udp, host: host::name(host) },
+            datagrams: Datagrams {
+                socket: udp,
+                host: host::name(host),
+            },
             listener: Listener::new(tcp.map_err(failed("TCP", addr))?, reachable),
             addr,
             host,
@@ -109,7 +112,10 @@ impl adapter::Runtime for Turmoil {
     }
 }
 
-pub(crate) struct Datagrams { socket: UdpSocket, host: Name }
+pub(crate) struct Datagrams {
+    socket: UdpSocket,
+    host: Name,
+}
 
 impl adapter::Datagrams for Datagrams {
     async fn readable(&mut self) -> io::Result<()> {
