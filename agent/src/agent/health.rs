@@ -25,7 +25,7 @@ const ONE_WAY_PROBES: usize = 3;
 /// The local health score from which the node is degraded: half of the maximum.
 const UNWELL: u8 = 4;
 
-pub(super) const LEAVING: &str = "leaving: the node is leaving the cluster";
+pub(super) const LEAVING: &str = "leaving: the node is leaving the cluster or stopping";
 pub(super) const CANNOT_DECRYPT: &str =
     "cannot-decrypt: none of this node's keys decrypts incoming traffic; install the cluster's key";
 

@@ -78,9 +78,10 @@ pub(crate) struct Agent {
     key_age: KeyAge,
     pub(crate) rotation: rotation::Rotation,
     started: SystemTime,
-    is_first_member: AtomicBool,
+    readiness: readiness::Readiness,
     losses: lossy::LossMonitor,
     leaving: AtomicBool,
+    stopping: AtomicBool,
     dismissed: Notify,
     rival: OnceLock<SocketAddr>,
 }
@@ -118,8 +119,9 @@ impl Agent {
             key_age: KeyAge::new(settings),
             rotation: rotation::Rotation::new(settings),
             started: SystemTime::now(),
-            is_first_member: AtomicBool::new(false),
+            readiness: readiness::Readiness::default(),
             leaving: AtomicBool::new(false),
+            stopping: AtomicBool::new(false),
             dismissed: Notify::new(),
             rival: OnceLock::new(),
         }
@@ -189,7 +191,7 @@ impl Agent {
 
     /// Derives the node's health from its statistics.
     pub(crate) fn health(&self, stats: &Stats) -> Health {
-        let leaving = self.leaving.load(Ordering::Relaxed);
+        let leaving = self.is_stopping();
         let doubt = self.catalogue.current().and_then(|it| it.trust.reason());
         let mut health = self
             .signs
@@ -240,6 +242,15 @@ impl Agent {
             &self.catalogue.flapping(),
         ));
         readings
+    }
+
+    /// Records that the agent has begun to stop, with or without a leave.
+    pub(crate) fn begin_stop(&self) {
+        self.stopping.store(true, Ordering::Relaxed);
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Relaxed) || self.leaving.load(Ordering::Relaxed)
     }
 
     /// Leaves the cluster, or waits for a leave that is in progress. The caller must then call

@@ -11,7 +11,7 @@ use super::object::{keys, object};
 use super::raw::{files, read};
 use super::settings::WITHOUT_EFFECT;
 use super::{ConfigFileError, RawConfig, Settings};
-use crate::seeds::SeedList;
+use crate::seeds::SeedGroup;
 use crate::service;
 
 const NO_HCL: &str = "HCL is not supported; convert the file to JSON";
@@ -128,8 +128,8 @@ impl Document {
         settings.protocol.state_size_limit = extensions
             .state_limit()
             .map_err(|why| format!("Failed to setup the Serf agent: {why}"))?;
-        SeedList::new(&settings.start_join)?;
-        SeedList::new(&settings.retry_join.addrs)?;
+        SeedGroup::parse(&settings.start_join)?;
+        SeedGroup::parse(&settings.retry_join.addrs)?;
         settings.tags.extend(extensions.forget_tag()?);
         Ok(settings)
     }

@@ -9,11 +9,11 @@ use super::source::Source;
 use super::start::{Started, start};
 use super::stop::{OUTPUT_LIMIT, Stop};
 use super::{network, preflight, supervisor};
-use crate::agent::{Agent, join};
+use crate::agent::Agent;
+use crate::agent::join::Joiner;
 use crate::config::Join;
 use crate::demo::Demo;
 use crate::printer::{self, STDERR};
-use crate::seeds::SeedList;
 use crate::telemetry;
 
 /// Runs an agent until it leaves, is stopped, or fails to start. With a demo, it prints no banner.
@@ -131,14 +131,11 @@ async fn join_all(
     retry_join: Join,
     replay: bool,
 ) -> Result<(), String> {
-    let mut start_join = SeedList::new(&start_join)?;
-    let retry_seeds = SeedList::new(&retry_join.addrs)?;
-    if !start_join.is_empty() {
+    let joins_at_start = !start_join.is_empty();
+    let joiner = Joiner::new(Arc::clone(&agent), start_join, retry_join, replay)?;
+    if joins_at_start {
         console.status(&format!("Joining cluster...(replay: {replay})"));
-        start_join.refresh().await;
-        let joined = agent.join(&start_join.addresses(), replay).await;
-        let joined = joined.map_err(|error| join::describe(&error))?;
-        let count = joined.contacted.len();
+        let count = joiner.start().await?;
         console.info(&format!(
             "Join completed. Synced with {count} initial agents"
         ));
@@ -148,8 +145,7 @@ async fn join_all(
     agent.log.release();
     supervisor::ready();
     tokio::spawn(supervisor::watch(agent.handle.clone()));
-    let joined = join::follow_seeds(&agent, start_join, retry_seeds, &retry_join, replay).await;
-    if joined.is_ok() {
+    if joiner.follow().await.is_ok() {
         std::future::pending().await
     }
     Ok(())

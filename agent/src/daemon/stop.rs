@@ -43,6 +43,7 @@ pub(super) struct Stop {
 impl Stop {
     /// Waits for running handlers. The node still runs, because they may use it through RPC.
     async fn begin(mut started: Started, signals: Signals) -> Self {
+        started.agent.begin_stop();
         // A handler that requests a reload must not wait for it.
         started.reloads.close();
         // The agent may not have joined yet, and the following lines are worth reading.

@@ -1,12 +1,17 @@
-//! Seeds that stand for a changing list of addresses: `srv=NAME` and `exec=COMMAND`.
+//! Configured seeds, including those that stand for a changing list: `srv=NAME` and `exec=COMMAND`.
 //!
-//! Only the configuration can name them. An RPC client must not be able to run a command as the agent.
+//! Only the configuration can name the latter. An RPC client must not be able to run a command as the agent.
 
+mod resolver;
 mod srv;
 
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use crate::sync::lock;
 use crate::{shell, text};
+pub(crate) use resolver::means_no_address;
 use srv::Lookup;
 
 /// How long a command may take to print its addresses.
@@ -58,68 +63,85 @@ fn split(output: &str) -> Vec<String> {
     words.filter(|it| !it.is_empty()).map(Into::into).collect()
 }
 
-/// Configured seeds, with the addresses that each source last returned.
-#[derive(Debug, Default)]
-pub(crate) struct SeedList {
-    fixed: Vec<String>,
-    dynamic: Vec<DynamicSeed>,
+/// Seeds that are looked up together: all IP addresses of a list, one host name, or one source.
+/// Groups are joined independently, so a slow lookup delays no other.
+#[derive(Debug)]
+pub(crate) struct SeedGroup {
+    kind: Kind,
+    /// For a source, what it last returned.
+    addresses: Mutex<Vec<String>>,
 }
 
 #[derive(Debug)]
-struct DynamicSeed {
-    written: String,
-    source: Source,
-    addresses: Vec<String>,
+enum Kind {
+    Literal,
+    HostName,
+    Source { written: String, source: Source },
 }
 
-impl SeedList {
-    /// Parses the seeds without looking any up. The error is a message for the operator.
-    pub(crate) fn new(seeds: &[String]) -> Result<Self, String> {
-        let mut list = Self::default();
+impl SeedGroup {
+    /// Parses seeds without looking any up. The error is a message for the operator.
+    pub(crate) fn parse(seeds: &[String]) -> Result<Vec<Self>, String> {
+        let mut groups = Vec::new();
+        let mut literal = Vec::new();
         for seed in seeds {
+            let written = seed.clone();
             match Source::parse(seed).transpose()? {
-                None => list.fixed.push(seed.clone()),
-                Some(source) => list.dynamic.push(DynamicSeed {
-                    written: seed.clone(),
-                    source,
-                    addresses: Vec::new(),
-                }),
-            }
-        }
-        Ok(list)
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.fixed.is_empty() && self.dynamic.is_empty()
-    }
-
-    /// Returns whether the addresses can change.
-    pub(crate) fn is_dynamic(&self) -> bool {
-        !self.dynamic.is_empty()
-    }
-
-    /// Asks all sources again, and returns whether all have answered. One that fails is logged and
-    /// keeps its addresses.
-    pub(crate) async fn refresh(&mut self) -> bool {
-        let mut complete = true;
-        for seed in &mut self.dynamic {
-            match seed.source.addresses().await {
-                Ok(addresses) => seed.addresses = addresses,
-                Err(why) => {
-                    let written = &seed.written;
-                    let why = text::line(&why);
-                    tracing::warn!(target: "agent", "Cannot get seeds from '{written}': {why}");
-                    complete = false;
+                Some(source) => {
+                    groups.push(Self::new(Kind::Source { written, source }, Vec::new()))
                 }
+                None if needs_lookup(seed) => groups.push(Self::new(Kind::HostName, vec![written])),
+                None => literal.push(written),
             }
         }
-        complete
+        if !literal.is_empty() {
+            groups.push(Self::new(Kind::Literal, literal));
+        }
+        Ok(groups)
+    }
+
+    fn new(kind: Kind, addresses: Vec<String>) -> Self {
+        let addresses = Mutex::new(addresses);
+        Self { kind, addresses }
+    }
+
+    /// Returns whether the group always stands for the same addresses.
+    pub(crate) fn is_literal(&self) -> bool {
+        matches!(self.kind, Kind::Literal)
+    }
+
+    /// Returns whether [`refresh`](Self::refresh) can change the addresses.
+    pub(crate) fn is_source(&self) -> bool {
+        matches!(self.kind, Kind::Source { .. })
+    }
+
+    /// Asks a source again. If that fails, it keeps its addresses, and the error is a message for the
+    /// operator.
+    pub(crate) async fn refresh(&self) -> Result<(), String> {
+        if let Kind::Source { written, source } = &self.kind {
+            let failed =
+                |why: String| format!("Cannot get seeds from '{written}': {}", text::line(&why));
+            let found = source.addresses().await.map_err(failed)?;
+            *lock(&self.addresses) = found;
+        }
+        Ok(())
     }
 
     pub(crate) fn addresses(&self) -> Vec<String> {
-        let found = self.dynamic.iter().flat_map(|it| &it.addresses);
-        self.fixed.iter().chain(found).cloned().collect()
+        lock(&self.addresses).clone()
     }
+}
+
+/// Returns whether a seed is a well-formed host name.
+fn needs_lookup(seed: &str) -> bool {
+    let address = seed
+        .split_once('/')
+        .map_or(seed, |(_node, address)| address);
+    let is_ip = text::without_brackets(address)
+        .parse::<SocketAddr>()
+        .is_ok()
+        || address.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    !is_ip && serf_tokio::check_seed(seed).is_ok()
 }
 
 #[cfg(test)]
@@ -141,7 +163,7 @@ mod tests {
     #[test]
     fn a_malformed_source_is_refused_by_name() {
         for seed in ["exec= ", "srv=", "srv=a b", "srv=a@dns.example"] {
-            let error = SeedList::new(&[seed.to_owned()]).unwrap_err();
+            let error = SeedGroup::parse(&[seed.to_owned()]).unwrap_err();
             assert!(error.contains(seed), "{error}");
         }
     }
@@ -151,16 +173,24 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let lines: Vec<_> = (0..5000).map(|n| format!("host-{n}")).collect();
         std::fs::write(&file, lines.join("\n")).unwrap();
-        let seeds = [
-            "fixed".to_owned(),
-            format!("exec=cat {}", file.path().display()),
-        ];
-        let mut list = SeedList::new(&seeds).unwrap();
-        assert!(list.refresh().await);
-        let found = list.addresses();
-        assert_eq!((found.len(), &*found[0]), (MAX_ADDRESSES + 1, "fixed"));
+        let seeds = [format!("exec=cat {}", file.path().display())];
+        let group = SeedGroup::parse(&seeds).unwrap().remove(0);
+        group.refresh().await.unwrap();
+        let found = group.addresses();
+        assert_eq!(found.len(), MAX_ADDRESSES);
         drop(file);
-        assert!(!list.refresh().await);
-        assert_eq!(list.addresses(), found);
+        assert!(group.refresh().await.is_err());
+        assert_eq!(group.addresses(), found);
+    }
+
+    #[test]
+    fn each_seed_that_needs_a_lookup_is_a_group_of_its_own() {
+        let seeds = ["a", "10.0.0.1", "b:1", "n/[::1]:1", "[::2]"].map(String::from);
+        let groups = SeedGroup::parse(&seeds).unwrap();
+        let groups: Vec<_> = groups
+            .iter()
+            .map(|group| group.addresses().join(" "))
+            .collect();
+        assert_eq!(groups, ["a", "b:1", "10.0.0.1 n/[::1]:1 [::2]"]);
     }
 }

@@ -2,19 +2,14 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::time::Duration;
 
-use resolv_conf::Config;
 use simple_dns::rdata::{RData, SRV};
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
-const DNS_PORT: u16 = 53;
-
-/// How long one server may take for one name.
-const SERVER_TIMEOUT: Duration = Duration::from_secs(3);
+use super::resolver::{DNS_PORT, Resolver};
 
 /// Where the flags of a message begin, and the one that marks it as truncated (RFC 1035, 4.1.1).
 const FLAGS_OFFSET: usize = 2;
@@ -45,20 +40,10 @@ impl Lookup {
     /// Returns `host:port` for each record, or nothing if the name has none. Priorities and weights
     /// are ignored, because any member will do as a seed.
     pub(super) async fn run(&self) -> Result<Vec<String>, String> {
-        let (servers, names) = match self.server {
-            Some(server) => (vec![server], vec![self.name.clone()]),
-            None => {
-                // Without the file, the system's resolver also asks this host.
-                let file = std::fs::read("/etc/resolv.conf").unwrap_or_default();
-                let (config, _ignored_lines) = Config::parse_with_errors(&file);
-                let servers = config.get_nameservers_or_local().into_iter();
-                let servers = servers.map(|ip| SocketAddr::new(ip.into(), DNS_PORT));
-                (servers.collect(), candidates(&self.name, &config))
-            }
-        };
+        let resolver = self.server.map_or_else(Resolver::system, Resolver::at);
         let mut result = Ok(Vec::new());
-        for name in names {
-            match ask_any(&servers, &name).await {
+        for name in resolver.candidates(&self.name) {
+            match ask_any(&resolver, &name).await {
                 Ok(found) if found.is_empty() => {}
                 Ok(found) => return Ok(found),
                 Err(error) => result = Err(error),
@@ -74,34 +59,27 @@ fn parse_server(text: &str) -> Result<SocketAddr, String> {
     server.map_err(|_| "expected the IP address of a DNS server after '@'".to_owned())
 }
 
-/// Returns the names to try, in the order of resolv.conf(5).
-fn candidates(name: &str, config: &Config) -> Vec<String> {
-    if name.ends_with('.') {
-        return vec![name.to_owned()];
-    }
-    let domains = config.get_last_search_or_domain();
-    let mut names: Vec<_> = domains.map(|domain| format!("{name}.{domain}")).collect();
-    if name.matches('.').count() >= config.ndots as usize {
-        names.insert(0, name.to_owned());
-    } else {
-        names.push(name.to_owned());
-    }
-    names
-}
-
-async fn ask_any(servers: &[SocketAddr], name: &str) -> Result<Vec<String>, String> {
+/// Asks the servers in turn until one has answered, or the attempts are used up.
+async fn ask_any(resolver: &Resolver, name: &str) -> Result<Vec<String>, String> {
+    let query = query(name).map_err(|error| error.to_string())?;
+    // The sockets outlast an attempt, so that a late reply still counts.
+    let mut sockets: Vec<_> = resolver.servers.iter().map(|_| None).collect();
     let mut failures = Vec::new();
-    for &server in servers {
-        match timeout(SERVER_TIMEOUT, ask(server, name)).await {
-            Ok(Ok(found)) => return Ok(found),
-            Ok(Err(error)) => failures.push(format!("DNS server {server}: {error}")),
-            Err(_) => failures.push(format!("DNS server {server} does not answer")),
+    for _ in 0..resolver.attempts {
+        failures.clear();
+        for (&server, socket) in resolver.servers.iter().zip(&mut sockets) {
+            let asked = ask(server, socket, &query, resolver.tcp_only);
+            match timeout(resolver.timeout, asked).await {
+                Ok(Ok(found)) => return Ok(found),
+                Ok(Err(error)) => failures.push(format!("DNS server {server}: {error}")),
+                Err(_) => failures.push(format!("DNS server {server} does not answer")),
+            }
         }
     }
     Err(failures.join("; "))
 }
 
-async fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<String>> {
+fn query(name: &str) -> io::Result<Vec<u8>> {
     let mut id = [0; 2];
     getrandom::fill(&mut id).map_err(|error| io::Error::other(error.to_string()))?;
     let mut query = Packet::new_query(u16::from_be_bytes(id));
@@ -109,18 +87,43 @@ async fn ask(server: SocketAddr, name: &str) -> io::Result<Vec<String>> {
     let name = Name::new(name).map_err(io::Error::other)?;
     let question = Question::new(name, TYPE::SRV.into(), CLASS::IN.into(), false);
     query.questions.push(question);
-    let query = query.build_bytes_vec().map_err(io::Error::other)?;
+    query.build_bytes_vec().map_err(io::Error::other)
+}
 
-    let mut reply = over_udp(server, &query).await?;
-    if reply
-        .get(FLAGS_OFFSET)
-        .is_some_and(|it| it & TRUNCATED != 0)
-    {
-        reply = over_tcp(server, &query).await?;
+async fn ask(
+    server: SocketAddr,
+    socket: &mut Option<UdpSocket>,
+    query: &[u8],
+    tcp_only: bool,
+) -> io::Result<Vec<String>> {
+    if !tcp_only {
+        let socket = match socket {
+            Some(socket) => socket,
+            None => socket.insert(connect_udp(server).await?),
+        };
+        let reply = over_udp(socket, query).await?;
+        if reply
+            .get(FLAGS_OFFSET)
+            .is_none_or(|flags| flags & TRUNCATED == 0)
+        {
+            return read_reply(&reply);
+        }
     }
-    let reply = Packet::parse(&reply).map_err(io::Error::other)?;
+    read_reply(&over_tcp(server, query).await?)
+}
+
+fn read_reply(reply: &[u8]) -> io::Result<Vec<String>> {
+    let reply = Packet::parse(reply).map_err(io::Error::other)?;
     if !matches!(reply.rcode(), RCODE::NoError | RCODE::NameError) {
         return Err(io::Error::other(format!("error {:?}", reply.rcode())));
+    }
+    let is_final = reply.rcode() == RCODE::NameError
+        || reply.has_flags(PacketFlag::AUTHORITATIVE_ANSWER)
+        || reply.has_flags(PacketFlag::RECURSION_AVAILABLE);
+    if reply.answers.is_empty() && !is_final {
+        return Err(io::Error::other(
+            "it does not know the name, and does not recurse",
+        ));
     }
     let mut found = Vec::new();
     for record in &reply.answers {
@@ -151,7 +154,7 @@ fn addresses(srv: &SRV<'_>, reply: &Packet<'_>) -> Vec<String> {
     found
 }
 
-async fn over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
+async fn connect_udp(server: SocketAddr) -> io::Result<UdpSocket> {
     let any = if server.is_ipv4() {
         "0.0.0.0:0"
     } else {
@@ -159,6 +162,10 @@ async fn over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     };
     let socket = UdpSocket::bind(any).await?;
     socket.connect(server).await?;
+    Ok(socket)
+}
+
+async fn over_udp(socket: &UdpSocket, query: &[u8]) -> io::Result<Vec<u8>> {
     socket.send(query).await?;
     let mut buffer = vec![0; u16::MAX.into()];
     loop {
@@ -185,11 +192,30 @@ async fn over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn search_domains_apply_as_in_a_pod() {
-        let config = Config::parse("search ns.svc svc\noptions ndots:3\n").unwrap();
-        assert_eq!(candidates("a.b", &config), ["a.b.ns.svc", "a.b.svc", "a.b"]);
-        assert_eq!(candidates("a.b.c.d", &config)[0], "a.b.c.d");
-        assert_eq!(candidates("a.b.", &config), ["a.b."]);
+    /// Asks a server that ignores the first query, and then sends empty replies with these flags.
+    async fn ask_lossy_server(flags: u16) -> Result<Vec<String>, String> {
+        let server = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let mut resolver = Resolver::at(server.local_addr().unwrap());
+        resolver.timeout /= 10;
+        tokio::spawn(async move {
+            let mut message = [0; 512];
+            server.recv_from(&mut message).await.unwrap();
+            while let Ok((size, client)) = server.recv_from(&mut message).await {
+                message[FLAGS_OFFSET..][..2].copy_from_slice(&flags.to_be_bytes());
+                server.send_to(&message[..size], client).await.unwrap();
+            }
+        });
+        ask_any(&resolver, "_serf._tcp.example.test").await
+    }
+
+    #[tokio::test]
+    async fn a_lost_query_is_sent_again() {
+        assert_eq!(ask_lossy_server(0x8180).await, Ok(Vec::new()));
+    }
+
+    #[tokio::test]
+    async fn a_referral_does_not_mean_that_there_are_no_records() {
+        let error = ask_lossy_server(0x8100).await.unwrap_err();
+        assert!(error.contains("does not recurse"), "{error}");
     }
 }

@@ -15,7 +15,7 @@ pub(crate) fn start(name: &str, args: &[&str]) -> Agent {
     Agent::start_at(Which::Ours, ip, name, &args)
 }
 
-fn wait_for_status(agent: &Agent, path: &str, expected: u16) {
+pub(crate) fn wait_for_status(agent: &Agent, path: &str, expected: u16) {
     eventually(path, || match ask(agent, "GET", path, &["Host: any"]) {
         (status, _) if status == expected => Ok(()),
         other => Err(format!("{other:?}")),

@@ -35,6 +35,7 @@ mod preflight;
 mod protocol_versions;
 mod python_client;
 mod queries;
+mod readiness;
 mod recording;
 mod refusals;
 mod registration;
