@@ -3,6 +3,8 @@
 #   kubectl create secret generic serf --from-literal=key="$(serf keygen)"
 #   kubectl apply -f packaging/container/kubernetes.yaml
 #   kubectl exec deploy/serf -- serf members
+#
+# Changing the key takes three rollouts; see docs/guides/operating/containers.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -45,7 +47,7 @@ metadata:
   name: serf
 spec:
   replicas: 3
-  # A first pod is ready while it is alone. A rollout must give it time to find the old ones.
+  # A pod is ready alone while DNS names no other. A rollout must give a stale answer time to expire.
   minReadySeconds: 15
   selector:
     matchLabels:
@@ -62,6 +64,8 @@ spec:
       securityContext:
         runAsNonRoot: true
         seccompProfile: { type: RuntimeDefault }
+      volumes:
+        - { name: key, secret: { secretName: serf } }
       containers:
         - name: serf
           image: serf:0.1.5
@@ -76,8 +80,9 @@ spec:
             # IPv6 needs the brackets, and IPv4 allows them.
             - name: SERF_SET_ADVERTISE
               value: "[$(POD_IP)]"
-            - name: SERF_SET_ENCRYPT_KEY
-              valueFrom: { secretKeyRef: { name: serf, key: key } }
+            # Handlers would inherit a key in a variable. An empty file stops the agent.
+            - name: SERF_SET_ENCRYPT_KEY_FILE
+              value: /etc/serf-key/key
             # A new pod has a new name, so a departed one never returns.
             - name: SERF_SET_FORGET_AFTER
               value: 1m
@@ -90,6 +95,8 @@ spec:
             - { name: gossip, containerPort: 7946, protocol: TCP }
             - { name: gossip-udp, containerPort: 7946, protocol: UDP }
             - { name: http, containerPort: 7374 }
+          volumeMounts:
+            - { name: key, mountPath: /etc/serf-key, readOnly: true }
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 1

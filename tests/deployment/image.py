@@ -43,7 +43,7 @@ class Image:
         assert not (self.root / "bin/sh").exists()
         # What an engine adds.
         (self.root / "etc/resolv.conf").write_text(f"nameserver {GATEWAY}\nsearch {DOMAIN}\noptions ndots:5\n")
-        for directory in ("dev", "proc"):
+        for directory in ("dev", "proc", "etc/serf-key"):
             (self.root / directory).mkdir(exist_ok=True)
         run("mount", "--bind", "-o", "ro", self.root, self.root)
         run("mount", "--bind", "/dev", self.root / "dev")
@@ -95,8 +95,6 @@ def pod_environment(spec, name, ip):
         source = variable.get("valueFrom", {})
         if "fieldRef" in source:
             value = fields[source["fieldRef"]["fieldPath"]]
-        elif "secretKeyRef" in source:
-            value = KEY
         else:
             value = re.sub(r"\$\((\w+)\)", lambda it: environment[it[1]], variable["value"])
         environment[variable["name"]] = value
@@ -109,6 +107,16 @@ def kubernetes(image, dns):
     deployment = next(it for it in objects if it["kind"] == "Deployment")
     spec = deployment["spec"]["template"]["spec"]["containers"][0]
     assert spec["image"] == f"serf:{image.config['Labels']['org.opencontainers.image.version']}"
+    secret = WORK / "secret"
+    secret.mkdir()
+    (secret / "key").touch()
+    run("mount", "--bind", secret, f"{image.root}{spec['volumeMounts'][0]['mountPath']}")
+    keyless = Container()
+    keyless.start(image, pod_environment(spec, keyless.netns, keyless.ip), spec["args"])
+    assert keyless.process.wait(timeout=60) == 1
+    assert "it is empty" in (WORK / f"{keyless.netns}.log").read_text()
+    (secret / "key").write_text(KEY)
+
     # The settings are also valid in an IPv6 cluster.
     check = [shutil.which("unshare"), f"--root={image.root}", *image.config["Entrypoint"], *spec["args"], "-check-config"]
     run(*check, env=pod_environment(spec, "v6", "fd00::1"))

@@ -90,12 +90,15 @@ impl KeyAge {
 }
 
 /// Restarts the count whenever another key becomes the primary. A rotation that only gets as far as
-/// installing a key must not end the warning.
+/// installing a key must not end the warning. It also keeps the installed keys out of the log.
 pub(crate) async fn follow_primary(agent: Arc<Agent>) {
     // A hash, so that no copy of a removed key stays in memory.
     let hasher = RandomState::new();
     let mut known = None;
     while let Ok(keyring) = agent.handle.keyring().await {
+        if let Some(keyring) = &keyring {
+            agent.log.hide_keyring(keyring);
+        }
         let primary = keyring.map(|it| hasher.hash_one(it.primary().as_bytes()));
         if known.is_some() && known != primary {
             agent.key_age.renew();

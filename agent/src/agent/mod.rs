@@ -4,6 +4,7 @@ pub(crate) mod accepted;
 pub(crate) mod address;
 pub(crate) mod announcer;
 pub(crate) mod applied;
+pub(crate) mod audit;
 pub(crate) mod dissemination;
 pub(crate) mod events;
 pub(crate) mod health;
@@ -33,7 +34,7 @@ use tokio::sync::{Notify, broadcast};
 use crate::bans::Bans;
 use crate::catalogue::{Catalogue, STABLE_AFTER};
 use crate::catch_up::CatchUp;
-use crate::config::Settings;
+use crate::config::{Secrets, Settings};
 use crate::event::AgentEvent;
 use crate::handler::Handlers;
 use crate::log::Log;
@@ -65,6 +66,8 @@ pub(crate) struct Agent {
     accepted: broadcast::Sender<UserEvent>,
     /// Token that RPC clients must show; empty for none.
     pub(crate) rpc_auth: String,
+    pub(crate) secrets: Secrets,
+    drains: audit::Drains,
     pub(crate) stories: Arc<Stories>,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) announcer: Arc<Announcer>,
@@ -109,6 +112,8 @@ impl Agent {
             verifier: Arc::new(Verifier::new(node_store)),
             accepted: broadcast::Sender::new(EVENTS_KEPT),
             rpc_auth: settings.rpc_auth.clone(),
+            secrets: Secrets::default(),
+            drains: audit::Drains::default(),
             stories: Arc::default(),
             telemetry: Arc::default(),
             announcer: Arc::new(announcer),
@@ -125,6 +130,14 @@ impl Agent {
             dismissed: Notify::new(),
             rival: OnceLock::new(),
         }
+    }
+
+    /// Adds the settings about secrets, and logs their warnings.
+    pub(crate) fn with_secrets(self, secrets: Secrets) -> Self {
+        for warning in &secrets.warnings {
+            tracing::warn!(target: "agent", "{warning}");
+        }
+        Self { secrets, ..self }
     }
 
     /// Joins a cluster; with `replay` its recent user events are delivered, too.
@@ -169,6 +182,7 @@ impl Agent {
         self.stories.note(self.handle.name(), event);
         self.losses.note(event, &self.stories);
         self.signs.note(event);
+        self.drains.note(self.handle.name(), event);
         if let Some(member) = self.catalogue.record(event) {
             let cause = format!(
                 "it failed again soon after recovering; discovery excludes it until it is stable \
@@ -205,6 +219,7 @@ impl Agent {
             let warning = format!("template: updating {destination} fails; the log has the cause");
             health = health.warning(Some(warning));
         }
+        health.warnings.extend_from_slice(&self.secrets.warnings);
         let store = self.store.as_ref().and_then(|it| it.status().trouble);
         let snapshot = stats.snapshot.as_ref().and_then(|it| it.trouble.as_ref());
         health

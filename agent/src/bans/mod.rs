@@ -178,11 +178,13 @@ impl Bans {
         let mut list = self.list.lock().await;
         let mut merged = list.clone();
         let known = list.to_json();
-        for state in states.all().values() {
+        for (member, state) in states.all().iter() {
             if let Some(text) = state.get(STATE_KEY).filter(|text| *text != known)
                 && let Ok(theirs) = serde_json::from_str(text)
             {
+                let before = merged.clone();
                 merged.merge(theirs);
+                audit(member, &before, &merged);
             }
         }
         self.adopt(&mut list, merged).await;
@@ -217,5 +219,15 @@ impl Bans {
             self.node.set_state(STATE_KEY, text).await?;
         }
         Ok(())
+    }
+}
+
+/// Logs what a member's list has changed. That member has made the change, or has published it again.
+fn audit(member: &Name, before: &BanList, after: &BanList) {
+    for (name, _) in after.banned().filter(|(name, _)| !before.is_banned(name)) {
+        tracing::info!(target: "agent", "Audit: member {member} publishes a ban of {name}");
+    }
+    for (name, _) in before.banned().filter(|(name, _)| !after.is_banned(name)) {
+        tracing::info!(target: "agent", "Audit: member {member} publishes the end of the ban of {name}");
     }
 }

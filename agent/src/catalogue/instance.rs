@@ -156,7 +156,8 @@ impl Instance {
         })
     }
 
-    fn from_record(key: &str, value: &str) -> Option<Self> {
+    /// Returns the instance that a key of a member's state announces, if it is a valid record.
+    pub(crate) fn from_record(key: &str, value: &str) -> Option<Self> {
         let id = key.strip_prefix(RECORD_PREFIX).filter(|id| is_id(id))?;
         let mut it: Self = serde_json::from_str(value).ok()?;
         it.damped &= it.state == State::Down;

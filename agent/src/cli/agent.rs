@@ -151,6 +151,15 @@ impl Run for Agent {
             Failure::Message(text) => Failure::Message(format!("==> {text}")),
             usage => usage,
         })?;
+        let mut inline = Document::inline(std::env::vars_os(), &self.set)?;
+        for (key, flag) in [
+            ("encrypt_key", &self.encrypt),
+            ("keyring_file", &self.keyring_file),
+        ] {
+            if flag.as_deref() == Some("") {
+                inline.empty.push(key.to_owned());
+            }
+        }
         let mut flags = RawConfig {
             node_name: self.node.unwrap_or_default(),
             role: self.role.unwrap_or_default(),
@@ -194,7 +203,7 @@ impl Run for Agent {
         flags.mdns.disable_ipv6 = self.mdns_disable_ipv6;
         let source = Source {
             paths: self.config_file,
-            inline: Document::inline(std::env::vars_os(), &self.set)?,
+            inline,
             flags,
         };
         if self.check_config {

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use super::extensions::Extensions;
 use super::object::{keys, object};
 use super::raw::{files, read};
-use super::settings::WITHOUT_EFFECT;
+use super::settings::{NEEDS_KEY, WITHOUT_EFFECT};
 use super::{ConfigFileError, RawConfig, Settings};
 use crate::seeds::SeedGroup;
 use crate::service;
@@ -26,6 +26,12 @@ pub(crate) struct Document {
     /// Warnings about the parts that were ignored.
     #[serde(skip)]
     pub(crate) passed_over: Vec<String>,
+    /// The keys that a variable or `-set` has set to `false` or zero, which overrides earlier sources.
+    #[serde(skip)]
+    pub(super) zeroed: Vec<String>,
+    /// The keys for which a variable or a flag has an empty value, which counts as absent.
+    #[serde(skip)]
+    pub(crate) empty: Vec<String>,
 }
 
 impl Document {
@@ -52,6 +58,7 @@ impl Document {
             extensions: Extensions::take_from(&mut object.given)?,
             config: RawConfig::from_object(object.given)?,
             passed_over: object.passed_over,
+            ..Self::default()
         })
     }
 
@@ -109,6 +116,12 @@ impl Document {
 
     /// Merges a later source into this one.
     pub(crate) fn merge(mut self, later: Self) -> Self {
+        for key in &later.zeroed {
+            self.config.reset(key);
+            self.extensions.reset(key);
+        }
+        self.zeroed.extend(later.zeroed);
+        self.empty.extend(later.empty);
         self.config = self.config.merge(later.config);
         self.extensions = self.extensions.merge(later.extensions);
         self.passed_over.extend(later.passed_over);
@@ -120,6 +133,11 @@ impl Document {
     pub(crate) fn settings(&self, host_name: &str) -> Result<Settings, String> {
         let settings = Settings::new(self.config.clone(), host_name);
         let mut settings = settings.map_err(|error| error.to_string())?;
+        if !self.extensions.encrypt_key_file.is_empty() {
+            settings
+                .warnings
+                .retain(|warning| !warning.ends_with(NEEDS_KEY));
+        }
         settings
             .warnings
             .splice(..0, self.passed_over.iter().cloned());
@@ -152,7 +170,7 @@ impl Document {
         let shown = Self {
             config: self.config.shown(host_name),
             extensions: self.extensions.shown(),
-            passed_over: Vec::new(),
+            ..Self::default()
         };
         let text = serde_json::to_string_pretty(&shown).expect("plain data has a JSON form");
         // Ignored keys would cause warnings when the output is used as a configuration.

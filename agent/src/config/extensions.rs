@@ -37,6 +37,8 @@ config! {
         detection_time: GoDuration,
         dns_addr: String,
         dns_domain: String,
+        encrypt_key_file: String,
+        rpc_read_auth: String,
         http_auth: String,
         http_hosts: Vec<String>,
         forget_after: GoDuration,
@@ -100,8 +102,10 @@ impl Extensions {
         for service in &mut shown.services {
             service.hide_secrets(HIDDEN);
         }
-        if !shown.http_auth.is_empty() {
-            HIDDEN.clone_into(&mut shown.http_auth);
+        for token in [&mut shown.http_auth, &mut shown.rpc_read_auth] {
+            if !token.is_empty() {
+                HIDDEN.clone_into(token);
+            }
         }
         shown
     }

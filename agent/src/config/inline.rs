@@ -55,7 +55,21 @@ impl Document {
             // What is not JSON is then refused with the key's type, or as an unknown key.
             _ => serde_json::from_str(text).unwrap_or_else(|_| text.into()),
         };
-        Self::from_json(&Zeroizing::new(json!({ key: value }).to_string()))
+        let mut setting = Self::from_json(&Zeroizing::new(json!({ &key: value }).to_string()))?;
+        match value {
+            Value::Null => setting.empty.push(key),
+            Value::Array(_) => {}
+            Value::Object(object) => {
+                for (inner, _) in object.iter().filter(|(_, value)| **value == false) {
+                    setting
+                        .zeroed
+                        .push(format!("{key}.{}", inner.to_lowercase()));
+                }
+            }
+            _ if setting.set_keys().is_empty() => setting.zeroed.push(key),
+            _ => {}
+        }
+        Ok(setting)
     }
 }
 
@@ -117,6 +131,28 @@ mod tests {
         assert_eq!(config.retry_join, ["[::1]:7946", "x", "y"]);
         assert!(config.leave_on_terminate);
         assert_eq!(extensions.services.len(), 1);
+    }
+
+    #[test]
+    fn false_and_zero_override_earlier_sources_but_an_empty_value_does_not() {
+        let file = r#"{"accept_unencrypted": true, "retry_max_attempts": 3, "handler_timeout": "1s",
+            "mdns": {"disable_ipv6": true}, "label": "a"}"#;
+        let variables = [
+            ("SERF_SET_ACCEPT_UNENCRYPTED", "false"),
+            ("SERF_SET_LEAVE_ON_TERMINATE", "true"),
+            ("SERF_SET_REPLAY_ON_JOIN", "false"),
+            ("SERF_SET_LABEL", ""),
+        ];
+        let flags = [
+            "leave_on_terminate=false",
+            "replay_on_join=true",
+            "retry_max_attempts=0",
+            "handler_timeout=0s",
+            r#"mdns={"disable_ipv6": false}"#,
+        ];
+        let file = Document::from_json(file).unwrap();
+        let merged = file.merge(inline(&variables, &flags).unwrap());
+        assert_eq!(merged.set_keys(), ["label", "replay_on_join"]);
     }
 
     #[test]

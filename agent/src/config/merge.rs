@@ -9,6 +9,9 @@ use crate::duration::GoDuration;
 /// Combines a value with that of a later source.
 pub(super) trait Merge {
     fn merge(&mut self, later: Self);
+
+    /// Sets a key inside this value back to its zero value.
+    fn reset_within(&mut self, _key: &str) {}
 }
 
 macro_rules! merge_scalars {
@@ -61,6 +64,17 @@ macro_rules! config {
             $vis fn merge(mut self, later: Self) -> Self {
                 $($crate::config::merge::Merge::merge(&mut self.$field, later.$field);)*
                 self
+            }
+
+            /// Sets a key back to its zero value, which no merge can. A dot selects a key of an object.
+            pub(super) fn reset(&mut self, key: &str) {
+                $(match key.split_once('.') {
+                    Some((stringify!($field), inner)) => {
+                        $crate::config::merge::Merge::reset_within(&mut self.$field, inner);
+                    }
+                    None if key == stringify!($field) => self.$field = Default::default(),
+                    _ => {}
+                })*
             }
 
             /// The keys that are set to something other than their zero value.

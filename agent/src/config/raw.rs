@@ -139,6 +139,10 @@ impl Merge for Mdns {
     fn merge(&mut self, later: Self) {
         *self = std::mem::take(self).merge(later);
     }
+
+    fn reset_within(&mut self, key: &str) {
+        self.reset(key);
+    }
 }
 
 /// A configuration file that cannot be used.

@@ -18,6 +18,9 @@ use crate::syslog::Facility;
 /// Keys that are accepted for compatibility and ignored.
 pub(super) const WITHOUT_EFFECT: &[&str] = &["enable_compression", "validate_node_names"];
 
+/// The end of the warning about a setting that needs a gossip key.
+pub(super) const NEEDS_KEY: &str = "has no effect without a key";
+
 /// The shortest broadcast timeout and retry interval.
 pub(super) const SHORTEST: Duration = Duration::from_secs(1);
 
@@ -346,7 +349,7 @@ fn warn(raw: &RawConfig, warnings: &mut Vec<String>) {
         ("send_unencrypted", raw.send_unencrypted),
     ] {
         if given && !keys {
-            warnings.push(format!("Warning: '{key}' has no effect without a key"));
+            warnings.push(format!("Warning: '{key}' {NEEDS_KEY}"));
         }
     }
     let limits = JournalLimits::default();

@@ -57,7 +57,8 @@ pub(super) async fn assemble(
     let handlers = Handlers::new(scripts, loaded.timeouts, name, announced.tags());
     let announcer = Announcer::new(handle.clone(), services, loaded.own_tags(), settings);
     let catalogue = catalogue::start(handle.clone(), settings, discovery, store.clone());
-    let agent = Agent::new(handle, log, handlers, settings, announcer, catalogue, store);
+    let agent = Agent::new(handle, log, handlers, settings, announcer, catalogue, store)
+        .with_secrets(loaded.secrets.clone());
     configure_state(&agent.handle, &BTreeMap::new(), &loaded.state)
         .await
         .map_err(|error| format!("Failed to start the Serf agent: state: {error}"))?;

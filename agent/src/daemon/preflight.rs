@@ -39,6 +39,13 @@ impl Source {
         loaded.discovery.verify_templates()?;
         check(&loaded).await?;
         let mut warnings = loaded.settings.warnings;
+        warnings.extend(
+            loaded
+                .secrets
+                .warnings
+                .iter()
+                .map(|text| format!("Warning: {text}")),
+        );
         if let Some(error) = loaded.signing.as_deref().and_then(Policy::error) {
             warnings.push(format!(
                 "Warning: all protected names will be refused: {error}"

@@ -46,6 +46,7 @@ impl Started {
 
     /// Applies the local settings. The returned future publishes the rest and completes the report.
     async fn apply(&mut self, new: Loaded) -> impl Future<Output = ReloadResponse> + use<> {
+        new.hide_secrets(&self.agent.log);
         let wanted = self.agent.announcer.with_services(&new.settings.tags);
         let local = self.agent.handle.local().await;
         let tags_differ = local.is_ok_and(|local| local.tags() != wanted);

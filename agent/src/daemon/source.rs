@@ -5,12 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serf_core::Tags;
+use serf_core::keyring::Key;
 use serf_tokio::Keyring;
 use serf_tokio::files::{load_keyring, load_tags};
 
 use crate::agent::announcer::OwnTags;
-use crate::config::{Discovery, Document, RawConfig, Settings, check_listener};
+use crate::config::{Discovery, Document, RawConfig, Secrets, Settings, check_listener};
 use crate::handler::Timeouts;
+use crate::log::Log;
 use crate::scenario::Setup;
 use crate::signing::Policy;
 
@@ -59,6 +61,7 @@ pub(super) struct Loaded {
     /// The tags of the configuration alone.
     pub(super) configured_tags: Tags,
     pub(super) discovery: Discovery,
+    pub(super) secrets: Secrets,
     pub(super) timeouts: Timeouts,
     pub(super) signing: Option<Arc<Policy>>,
     /// The configured defaults of key-value state.
@@ -75,6 +78,14 @@ impl Loaded {
             configured: self.configured_tags.clone(),
             file: self.settings.tags_file.clone(),
         }
+    }
+
+    /// Keeps the configured keys and tokens out of the log.
+    pub(super) fn hide_secrets(&self, log: &Log) {
+        let mut secrets = self.document.secret_texts();
+        let keys = self.settings.keyring.iter().flat_map(Keyring::keys);
+        secrets.extend(keys.map(Key::to_base64));
+        log.hide(secrets);
     }
 
     /// Describes an agent that starts with this configuration.
@@ -113,6 +124,8 @@ impl Loaded {
             // By the file, or by a command.
             applied.push("tags".to_owned());
         }
+        let has_new_keys = !new.document.extensions.encrypt_key_file.is_empty()
+            && new.settings.keyring != self.settings.keyring;
         let started = std::mem::take(&mut self.started);
         *self = Self { started, ..new };
         let later = self.pending_keys();
@@ -122,6 +135,9 @@ impl Loaded {
         }
         if !later.is_empty() {
             told.push(format!("Changes that need a restart: {}", later.join(", ")));
+        }
+        if has_new_keys {
+            told.push("The new keys in encrypt_key_file need a restart".to_owned());
         }
         if !self.discovery.templates.is_empty() {
             told.push("Reloaded the templates".to_owned());
@@ -150,6 +166,7 @@ impl Source {
         }
         let document = self.merge()?;
         let mut settings = document.settings(&host_name())?;
+        let secrets = document.secrets(&mut settings).map_err(|why| setup(&why))?;
         let extensions = document.extensions.clone().with_defaults();
         let configured_tags = settings.tags.clone();
         if let Some(path) = &settings.tags_file {
@@ -177,6 +194,7 @@ impl Source {
         }
         Ok(Loaded {
             signing,
+            secrets,
             settings,
             configured_tags,
             discovery,

@@ -11,7 +11,7 @@ use super::console::{Console, local_addr, shown_addr};
 use super::handover::Handover;
 use super::source::{Loaded, Source, host_name};
 use super::{addresses, http, network, reaper};
-use crate::agent::{Agent, address, dissemination, events, key_age, pings, storage};
+use crate::agent::{Agent, address, audit, dissemination, events, key_age, pings, storage};
 use crate::config::Settings;
 use crate::demo::Demo;
 use crate::handler::Gate;
@@ -54,6 +54,7 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let syslog = syslog.map_err(|error| format!("Syslog setup failed: {error}"))?;
     let bind = bind_address(settings, console).await?;
     let log = Log::new(settings.log_level, settings.log_format, syslog);
+    loaded.hide_secrets(&log);
     log.install();
 
     console.status("Starting Serf agent...");
@@ -116,6 +117,7 @@ async fn bind_address(settings: &Settings, console: Console) -> Result<String, S
 /// Spawns the tasks that watch the node and its host.
 fn spawn_watchers(agent: &Arc<Agent>, settings: &Settings) {
     tokio::spawn(address::watch(Arc::clone(agent)));
+    tokio::spawn(audit::watch(Arc::clone(agent)));
     tokio::spawn(dissemination::watch(Arc::clone(agent)));
     tokio::spawn(pings::watch(Arc::clone(agent)));
     if settings.snapshot.is_some() {

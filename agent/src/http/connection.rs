@@ -20,6 +20,7 @@ use super::answer::{Answer, STALLED};
 use super::limits::READ_TIMEOUT;
 use super::probes::HEALTH_PATHS;
 use super::routes::{Server, answer};
+use crate::agent::audit::Client;
 use crate::connection_limit::ConnectionLimit;
 
 /// How long a request may wait for its response.
@@ -38,9 +39,14 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(super) async fn accept(listener: TcpListener, server: Arc<Server>) {
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => {
+            Ok((stream, peer)) => {
                 let permit = server.limits.connections.acquire().await;
-                tokio::spawn(serve(stream, Arc::clone(&server), permit));
+                tokio::spawn(serve(
+                    stream,
+                    Client::new("HTTP", peer),
+                    Arc::clone(&server),
+                    permit,
+                ));
             }
             Err(error) => {
                 tracing::error!(target: "agent", "Failed to accept HTTP client: {error}");
@@ -50,7 +56,12 @@ pub(super) async fn accept(listener: TcpListener, server: Arc<Server>) {
     }
 }
 
-async fn serve(stream: TcpStream, server: Arc<Server>, permit: OwnedSemaphorePermit) {
+async fn serve(
+    stream: TcpStream,
+    client: Client,
+    server: Arc<Server>,
+    permit: OwnedSemaphorePermit,
+) {
     // Nagle's algorithm would hold back the small parts of a stream.
     let _ = stream.set_nodelay(true);
     let connections = &server.limits.connections;
@@ -58,7 +69,7 @@ async fn serve(stream: TcpStream, server: Arc<Server>, permit: OwnedSemaphorePer
     let (busy, activity) = watch::channel(false);
     let service = service_fn(|request| async {
         busy.send_replace(true);
-        let Answer { mut reply, work } = respond(request, &server).await;
+        let Answer { mut reply, work } = respond(request, &client, &server).await;
         busy.send_replace(false);
         if connections.is_full() {
             let close = HeaderValue::from_static("close");
@@ -107,12 +118,12 @@ async fn expired(mut activity: watch::Receiver<bool>, connections: &ConnectionLi
 }
 
 /// Answers a request. Listings take turns; health checks and writes do not queue behind them.
-async fn respond(request: Request<Incoming>, server: &Server) -> Answer {
+async fn respond(request: Request<Incoming>, client: &Client, server: &Server) -> Answer {
     if request.method() == Method::POST || HEALTH_PATHS.contains(&request.uri().path()) {
-        return answer(request, server).await;
+        return answer(request, client, server).await;
     }
     let permit = Arc::clone(&server.limits.responses).acquire_owned().await;
-    let mut answer = answer(request, server).await;
+    let mut answer = answer(request, client, server).await;
     if let Either::Left(body) = answer.reply.body_mut() {
         let Ok(content) = std::mem::take(body).collect().await;
         *body = Full::new(Bytes::from_owner(Buffered {

@@ -13,6 +13,7 @@ use super::guard::Access;
 use super::limits::Limits;
 use super::roster::Roster;
 use super::{Backend, page, probes, read, send, services, watch};
+use crate::agent::audit::Client;
 use crate::distance::DistanceCache;
 
 /// State that connections share.
@@ -59,12 +60,16 @@ const CHANGES: [&str; 8] = [
 /// The path that stops and starts the nodes of a demo.
 const DEMO: &str = "/v1/demo";
 
-pub(super) async fn answer(request: Request<Incoming>, server: &Server) -> Answer {
-    let answer = route(request, server).await;
+pub(super) async fn answer(request: Request<Incoming>, client: &Client, server: &Server) -> Answer {
+    let answer = route(request, client, server).await;
     answer.unwrap_or_else(|Refusal(status, text)| failed(status, text).into())
 }
 
-async fn route(request: Request<Incoming>, server: &Server) -> Result<Answer, Refusal> {
+async fn route(
+    request: Request<Incoming>,
+    client: &Client,
+    server: &Server,
+) -> Result<Answer, Refusal> {
     let path = request.uri().path().to_owned();
     let backend = &server.backend;
     let demo = backend.demo.as_ref().filter(|_| path == DEMO);
@@ -119,14 +124,14 @@ async fn route(request: Request<Incoming>, server: &Server) -> Result<Answer, Re
         "/v1/query" => return send::query(node, &limits.queries, request).await,
         "/v1/event" => send::event(&backend.sender, request).await.map(done)?,
         "/v1/state" => {
-            send::state(node, request).await?;
+            send::state(node, client, request).await?;
             match crate::store::save_state(node).await {
                 Ok(()) => done(()),
                 Err(warning) => json(StatusCode::OK, &json!({ "warnings": [warning] })),
             }
         }
         _ => {
-            let body = services::change(&backend.announcer, request).await?;
+            let body = services::change(&backend.announcer, client, request).await?;
             json(StatusCode::OK, &body)
         }
     };

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use super::answer::{Answer, Refusal, WAITING, deliver, stream, written};
 use super::limits::{READ_TIMEOUT, Streams};
 use super::params::Params;
+use crate::agent::audit::Client;
 use crate::agent::state::change_state;
 use crate::agent::verified::EventSender;
 use crate::demo::Demo;
@@ -45,12 +46,17 @@ pub(super) async fn event(sender: &EventSender, request: Request<Incoming>) -> R
 }
 
 /// Sets a key in the state of this node, whose value is the body, or removes it.
-pub(super) async fn state(node: &Handle, request: Request<Incoming>) -> Result<(), String> {
+pub(super) async fn state(
+    node: &Handle,
+    client: &Client,
+    request: Request<Incoming>,
+) -> Result<(), String> {
     let params = params(&request, &["key", "ttl", "delete", "scope"])?;
     if let Some(key) = params.last("delete") {
         if params.last("key").or(params.last("ttl")).is_some() {
             return Err("delete cannot be combined with key or ttl".to_owned());
         }
+        client.asks_to_write(params.scope()?, "delete", key);
         let delete = vec![key.to_owned()];
         return change_state(node, params.scope()?, BTreeMap::new(), delete, None).await;
     }
@@ -63,6 +69,7 @@ pub(super) async fn state(node: &Handle, request: Request<Incoming>) -> Result<(
     let value = body_of(request, MAX_VALUE).await?;
     let value = String::from_utf8(value.to_vec());
     let value = value.map_err(|_| "the value is not UTF-8".to_owned())?;
+    client.asks_to_write(params.scope()?, "set", &key);
     let set = BTreeMap::from([(key, value)]);
     change_state(node, params.scope()?, set, Vec::new(), ttl).await
 }

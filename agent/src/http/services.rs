@@ -10,6 +10,7 @@ use super::answer::Refusal;
 use super::params::Params;
 use super::send::body_of;
 use crate::agent::announcer::Announcer;
+use crate::agent::audit::Client;
 use crate::duration::GoDuration;
 use crate::service::ServiceError;
 
@@ -33,6 +34,7 @@ impl From<ServiceError> for Refusal {
 /// Handles `/v1/service` and the paths below it.
 pub(super) async fn change(
     announcer: &Announcer,
+    client: &Client,
     request: Request<Incoming>,
 ) -> Result<Value, Refusal> {
     let uri = request.uri().clone();
@@ -69,6 +71,7 @@ pub(super) async fn change(
                     "invalid wait: expected a duration of at most {MAX_WAIT:?}"
                 ))?,
             };
+            client.asks_to_drain(name, out);
             // Existing clients expect status 400 for every error of this route.
             announcer
                 .set_drain(name, reason)

@@ -1,5 +1,6 @@
 //! One client: reads its commands, carries them out one after another, answers.
 
+mod access;
 mod commands;
 mod events;
 mod scenario;
@@ -72,6 +73,8 @@ pub(super) struct Connection {
     header: msg::RequestHeader,
     shaken_hands: bool,
     authenticated: bool,
+    /// Whether the client has shown the token of `rpc_read_auth`.
+    read_only: bool,
     auth_refusals: u32,
     subscriptions: HashMap<u64, Subscription>,
     tasks: JoinSet<io::Result<()>>,
@@ -129,6 +132,7 @@ impl Connection {
             header: msg::RequestHeader::default(),
             shaken_hands: false,
             authenticated,
+            read_only: false,
             auth_refusals: 0,
             subscriptions: HashMap::new(),
             tasks: JoinSet::new(),
@@ -254,6 +258,9 @@ impl Connection {
             self.turn_away(error::AUTH_REQUIRED).await?;
             return Err(Closed::Stranger.into());
         }
+        if self.read_only && !access::only_reads(&name) {
+            return self.deny(&name).await;
+        }
         match name.as_str() {
             command::HANDSHAKE => self.handshake().await,
             command::AUTH => self.auth().await,
@@ -330,18 +337,6 @@ impl Connection {
         }
         self.shaken_hands = true;
         self.trust();
-        self.reply().await
-    }
-
-    async fn auth(&mut self) -> Replied {
-        let request: msg::AuthRequest = self.body().await?;
-        if !same(request.auth_key.as_bytes(), self.agent.rpc_auth.as_bytes()) {
-            return Err(refused(error::INVALID_AUTH));
-        }
-        if !self.authenticated {
-            self.authenticated = true;
-            self.trust();
-        }
         self.reply().await
     }
 

@@ -16,6 +16,7 @@ const CARRIED_OVER: &[&str] = &[
     "disable_coordinates",
     "disable_name_resolution",
     "encrypt_key",
+    "encrypt_key_file",
     "forget_after",
     "keyring_file",
     "label",
@@ -73,7 +74,9 @@ impl Setup {
             detection_time: Some(document.extensions.detection_time.0).filter(|it| !it.is_zero()),
             protocol_version: settings.protocol_version,
             label: document.config.label.clone(),
-            is_encrypted: settings.keyring.is_some() || settings.keyring_file.is_some(),
+            is_encrypted: settings.keyring.is_some()
+                || settings.keyring_file.is_some()
+                || !document.extensions.encrypt_key_file.is_empty(),
             has_snapshot: settings.snapshot.is_some(),
             tags: settings.tags.clone(),
             seeds: seeds.cloned().collect(),

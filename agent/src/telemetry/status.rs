@@ -56,6 +56,7 @@ const REASONS: &[&str] = &[
     "udp-one-way",
 ];
 const WARNINGS: &[&str] = &[
+    "empty-secret",
     "events-missed",
     "handler-failed",
     "handler-loss",

@@ -4,6 +4,7 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
+mod audit;
 mod catching_up;
 mod cluster;
 mod command_line;
@@ -49,6 +50,7 @@ mod rpc_oracle;
 mod rpc_server;
 mod rpc_transcripts;
 mod scenario;
+mod secrets;
 mod services;
 mod signing;
 mod states;

@@ -10,6 +10,8 @@ pub const DUPLICATE_HANDSHAKE: &str = "Handshake already performed";
 pub const AUTH_REQUIRED: &str = "Authentication required";
 /// The token is wrong.
 pub const INVALID_AUTH: &str = "Invalid authentication token";
+/// The command needs the token of `rpc_auth`, and the client has shown that of `rpc_read_auth`.
+pub const READ_ONLY: &str = "Permission denied: the token is read-only";
 /// No such command.
 pub const UNSUPPORTED_COMMAND: &str = "Unsupported command";
 /// A subscription with this `Seq` is open.

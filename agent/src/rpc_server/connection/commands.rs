@@ -80,6 +80,8 @@ impl Connection {
     }
 
     pub(super) async fn reload(&self) -> Replied {
+        // A reload can replace the keyring.
+        self.client().asks_to("reload the configuration");
         let (reply, outcome) = oneshot::channel();
         // A failure drops `reply`, which is reported below.
         let _ = self.server.reloads.send(reply).await;
@@ -91,6 +93,9 @@ impl Connection {
 
     pub(super) async fn ban(&mut self) -> Replied {
         let msg::BanRequest { nodes, lift } = self.body().await?;
+        let verb = if lift { "lift the ban of" } else { "ban" };
+        self.client()
+            .asks_to(format_args!("{verb} {}", nodes.join(", ")));
         let done = self.agent.bans.change(&nodes, lift).await;
         self.reply_result(done).await
     }
@@ -171,11 +176,18 @@ impl Connection {
     }
 
     pub(super) async fn rotate_key(&self) -> Replied {
+        self.client().asks_to("rotate the gossip key");
         let rotated = self.agent.rotation.run(&self.agent.handle).await;
         self.reply_with("", &rotated.map_err(refused)?).await
     }
 
     pub(super) async fn operate_keys(&self, operation: KeyOperation) -> Replied {
+        self.client().asks_to(match operation {
+            KeyOperation::Install(_) => "install a gossip key",
+            KeyOperation::Use(_) => "change the primary gossip key",
+            KeyOperation::Remove(_) => "remove a gossip key",
+            KeyOperation::List => "list the gossip keys",
+        });
         let lists = operation == KeyOperation::List;
         match self.agent.handle.key_operation(operation).await {
             Ok(report) => self.reply_aside(move || keys::answer(report, lists)).await,
@@ -289,6 +301,16 @@ impl Connection {
         let nanos = nanos.map_err(|_| refused("the time to live is negative"))?;
         let ttl = (nanos > 0).then(|| Duration::from_nanos(nanos));
         let delete = request.delete.unwrap_or_default();
+        let client = self.client();
+        for (verb, key) in delete
+            .iter()
+            .map(|key| ("delete", key))
+            .chain(request.set.keys().map(|key| ("set", key)))
+        {
+            client.asks_to_write(scope, verb, key);
+            // An import can have thousands of keys, and this thread answers probes.
+            tokio::task::coop::consume_budget().await;
+        }
         let done = change_state(&self.agent.handle, scope, request.set, delete, ttl).await;
         self.reply_result(done).await
     }

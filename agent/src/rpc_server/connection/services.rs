@@ -20,12 +20,14 @@ impl Connection {
 
     pub(super) async fn service(&mut self) -> Replied {
         let msg::ServiceRequest { name, out } = self.body().await?;
+        self.client().asks_to_drain(&name, out);
         let done = self.agent.announcer.set_drain(&name, out.then_some(""));
         self.reply_result(done.await).await
     }
 
     pub(super) async fn drain(&mut self) -> Replied {
         let request: msg::DrainRequest = self.body().await?;
+        self.client().asks_to_drain(&request.name, !request.undo);
         let reason = (!request.undo).then_some(&*request.reason);
         let drained = self.agent.announcer.set_drain(&request.name, reason).await;
         drained.map_err(refused)?;
