@@ -77,6 +77,21 @@ pub(crate) fn without_brackets(addr: &str) -> Cow<'_, str> {
     }
 }
 
+/// Names the first few members on one line, and counts the rest.
+pub(crate) fn list(names: &[impl ToString]) -> String {
+    const MAX_LISTED: usize = 10;
+    let shown: Vec<_> = names
+        .iter()
+        .take(MAX_LISTED)
+        .map(ToString::to_string)
+        .collect();
+    let text = line(&shown.join(", ")).into_owned();
+    match names.len() - shown.len() {
+        0 => text,
+        more => format!("{text} and {more} more"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

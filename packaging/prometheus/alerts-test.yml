@@ -8,6 +8,7 @@ tests:
   # A failed member is one alert. The view of a single agent that is cut off is none.
   - interval: 1m
     input_series:
+      - &target { series: 'up{job="serf", instance="z"}', values: 1x400 }
       - { series: 'serf_member_up{job="serf", instance="a", member="db"}', values: 0x9 }
       - { series: 'serf_member_up{job="serf", instance="b", member="db"}', values: 0x9 }
       - { series: 'serf_member_up{job="serf", instance="c", member="db"}', values: 0x9 }
@@ -31,6 +32,7 @@ tests:
   # A service without a usable instance is an outage, unless all of its members have left.
   - interval: 1m
     input_series:
+      - *target
       - { series: 'serf_service_instances{job="serf", instance="a", service="db"}', values: 2x9 }
       - { series: 'serf_service_instances_up{job="serf", instance="a", service="db"}', values: 2 0x8 }
       - { series: 'serf_service_instances{job="serf", instance="a", service="batch"}', values: 0x9 }
@@ -46,6 +48,7 @@ tests:
   # One restart is no alert, and other jobs are ignored.
   - interval: 1m
     input_series:
+      - *target
       - { series: 'up{job="serf", instance="a"}', values: 1 0 1 1 0x5 }
       - { series: 'up{job="web", instance="x"}', values: 0x9 }
       - { series: 'serf_start_time_seconds{job="serf", instance="b"}', values: 1 1 2 2 2 3 4x3 }
@@ -61,10 +64,12 @@ tests:
   # Conditions of health must last. Each has exactly one alert, and a leave has none.
   - interval: 1m
     input_series:
+      - *target
       - { series: 'serf_ready{job="serf", instance="a"}', values: 0x9 }
       - { series: 'serf_health_reason{job="serf", instance="a", reason="alone"}', values: 1x9 }
       - { series: 'serf_health_reason{job="serf", instance="a", reason="slow"}', values: 1x9 }
-      - { series: 'serf_health_reason{job="serf", instance="a", reason="leaving"}', values: 1x9 }
+      - { series: 'serf_health_reason{job="serf", instance="b", reason="leaving"}', values: 1x9 }
+      - { series: 'serf_ready{job="serf", instance="b"}', values: 0x9 }
       - { series: 'serf_health_warning{job="serf", instance="a", warning="store"}', values: 1x9 }
       - { series: 'serf_health_warning{job="serf", instance="a", warning="template"}', values: 1x9 }
       - { series: 'serf_template_failing{job="serf", instance="a", destination="/etc/hosts"}', values: 1x9 }
@@ -83,6 +88,7 @@ tests:
   # A failed run is seen even if the next one succeeds before a scrape, and stays visible while none does.
   - interval: 1m
     input_series:
+      - *target
       - { series: 'serf_handler_failing{job="serf", instance="a", script="flaky"}', values: 0x30 }
       - { series: 'serf_handler_failures_total{job="serf", instance="a", script="flaky"}', values: 0 0 1x28 }
       - { series: 'serf_handler_failing{job="serf", instance="a", script="deploy"}', values: 0 0 1x28 }
@@ -103,6 +109,7 @@ tests:
   # Limits are reported before they are reached.
   - interval: 1m
     input_series:
+      - *target
       - { series: 'serf_key_used_ratio{job="serf", instance="a"}', values: 0.7x4 0.9x20 }
       - { series: 'serf_state_bytes{job="serf", instance="a", scope="local"}', values: 70x4 90x20 }
       - { series: 'serf_state_limit_bytes{job="serf", instance="a", scope="local"}', values: 100x25 }
@@ -121,6 +128,7 @@ tests:
   # SERVFAIL during a start, and a quick check, are no alerts.
   - interval: 1m
     input_series:
+      - *target
       - { series: 'serf_dns_queries_total{job="serf", instance="a", code="SERVFAIL"}', values: 0 9x30 }
       - { series: 'serf_dns_queries_total{job="serf", instance="b", code="SERVFAIL"}', values: 0+9x30 }
       - { series: 'serf_service_check_seconds_sum{job="serf", instance="a", id="web"}', values: 0+1x30 }
@@ -139,6 +147,7 @@ tests:
   # An upgrade may take a day.
   - interval: 4m
     input_series:
+      - *target
       - { series: 'serf_members_by_version{job="serf", instance="a", version="0.1.3"}', values: 1x400 }
       - { series: 'serf_members_by_version{job="serf", instance="a", version="0.1.4"}', values: 9x400 }
     promql_expr_test:
@@ -148,3 +157,86 @@ tests:
         eval_time: 25h
         exp_samples:
           - { labels: '{alertname="SerfMixedVersions"}', value: 1 }
+
+  # An even split is an alert for as long as it lasts, also if no member is listed as failed.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_members_alive{job="serf", instance="a"}', values: 4 2x59 4x5 }
+      - { series: 'serf_members_alive{job="serf", instance="b"}', values: 4 2x59 4x5 }
+      - { series: 'serf_members_alive{job="serf", instance="c"}', values: 4 2x59 4x5 }
+      - { series: 'serf_members_alive{job="serf", instance="d"}', values: 4 2x59 4x5 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="SerfClusterSplit"}', value: 1 }
+      - expr: *firing
+        eval_time: 60m
+        exp_samples:
+          - { labels: '{alertname="SerfClusterSplit"}', value: 1 }
+      - expr: *firing
+        eval_time: 61m
+
+  # One side is enough to report it.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_health_warning{job="serf", instance="a", warning="even-split"}', values: 1x9 }
+      - { series: 'serf_health_reason{job="serf", instance="b", reason="minority"}', values: 1x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{alertname="SerfMajorityLost"}', value: 1 }
+
+  # An orderly scale-down is no alert.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_members_alive{job="serf", instance="a"}', values: 4 3 2x7 }
+      - { series: 'serf_members_alive{job="serf", instance="b"}', values: 4 3 2x7 }
+      - { series: 'serf_members_alive{job="serf", instance="c"}', values: 4 3 3 stale }
+      - { series: 'serf_members_alive{job="serf", instance="d"}', values: 4 4 stale }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+      - expr: *firing
+        eval_time: 4m
+      - expr: *firing
+        eval_time: 9m
+
+  # One agent is no majority, even if no other has a series for the member.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_member_up{job="serf", instance="a", member="z"}', values: 0x9 }
+      - { series: 'serf_member_up{job="serf", instance="b", member="a"}', values: 1x9 }
+      - { series: 'serf_member_up{job="serf", instance="c", member="a"}', values: 1x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+
+  # A target's label `service` does not merge the services.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_service_instances{job="serf", instance="a", service="serf", exported_service="db"}', values: 2x9 }
+      - { series: 'serf_service_instances_up{job="serf", instance="a", service="serf", exported_service="db"}', values: 0x9 }
+      - { series: 'serf_service_instances{job="serf", instance="a", service="serf", exported_service="web"}', values: 2x9 }
+      - { series: 'serf_service_instances_up{job="serf", instance="a", service="serf", exported_service="web"}', values: 2x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="SerfServiceDown", service="db"}', value: 1 }
+
+  # The lack of targets is an alert.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="web"}', values: 1x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="SerfNoAgents"}', value: 1 }

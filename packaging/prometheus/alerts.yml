@@ -5,9 +5,39 @@
 groups:
   - name: serf-cluster
     rules:
+      - alert: SerfNoAgents
+        # Without targets, every other alert resolves. With several clusters, repeat this rule for each job.
+        expr: absent(up{job=~"serf.*"})
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus knows no Serf agent
+          description: No other alert can fire. Check the job's name and the agents in http_sd_configs.
+      - alert: SerfClusterSplit
+        # Prometheus reaches more agents than one of them lists as alive. That stays true after the sides have
+        # forgotten each other. Agents that are starting or stopping do not count.
+        expr: >-
+          min by (job) (serf_members_alive unless serf_ready == 0)
+          < count by (job) (count by (job, instance) (serf_members_alive and serf_members_alive offset 1m unless serf_ready == 0))
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster is split, and its smallest part has {{ $value }} members
+          description: Compare serf_members_alive by instance to find the sides. Check the network, seeds and keys between them.
+      - alert: SerfMajorityLost
+        # This needs the metrics of only one side.
+        expr: count by (job) (serf_health_reason{reason="minority"} == 1 or serf_health_warning{warning="even-split"} == 1)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} agents have lost half of their cluster or more"
+          description: They are cut off, or the others have failed. Run `serf why` on one of them.
       - alert: SerfMemberFailed
         # A majority must agree, because an agent that is cut off sees all others fail.
-        expr: avg by (job, member) (serf_member_up) < 0.5
+        # It is a majority of all agents: above 1,024 members, not every live one has a series.
+        expr: >-
+          count by (job, member) (serf_member_up == 0)
+          > on (job) group_left () count by (job) (count without (member) (serf_member_up)) / 2
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -21,7 +51,11 @@ groups:
           description: Discovery excludes it until it is stable. Check its load and its network.
       - alert: SerfServiceDown
         # A service whose members have all left has no instances, and is no outage.
-        expr: quantile by (job, service) (0.5, serf_service_instances_up and serf_service_instances > 0) == 0
+        # If the target has a label `service`, as with a ServiceMonitor, Prometheus renames ours.
+        expr: >-
+          quantile by (job, service) (0.5, label_replace(
+            serf_service_instances_up and serf_service_instances > 0, "service", "$1", "exported_service", "(.+)"
+          )) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -65,7 +99,7 @@ groups:
           summary: Agent {{ $labels.instance }} has restarted three times or more in 15 minutes
           description: Its log has the cause.
       - alert: SerfAgentNotReady
-        expr: serf_ready == 0
+        expr: serf_ready == 0 unless ignoring (reason) serf_health_reason{reason="leaving"} == 1
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -79,7 +113,7 @@ groups:
           summary: Agent {{ $labels.instance }} is cut off from its cluster ({{ $labels.reason }})
           description: Check its seeds, its firewall and its gossip key.
       - alert: SerfAgentDegraded
-        expr: serf_health_reason{reason!~"alone|cannot-decrypt|leaving"} == 1
+        expr: serf_health_reason{reason!~"alone|cannot-decrypt|leaving|minority"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -87,7 +121,7 @@ groups:
           description: /healthz has the details.
       - alert: SerfAgentNeedsAttention
         # The omitted warnings have alerts of their own.
-        expr: serf_health_warning{warning!~"handler-failed|old-key|template"} == 1
+        expr: serf_health_warning{warning!~"even-split|handler-failed|old-key|template"} == 1
         for: 2m
         labels: { severity: warning }
         annotations:

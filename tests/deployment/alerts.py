@@ -160,6 +160,8 @@ def firewall(cluster):
     agents[3].drop("tcp")
     cluster.expect("SerfAgentDegraded", reason="slow")
     cluster.expect("SerfAgentDegraded", reason="doubt")
+    cluster.expect("SerfClusterSplit")
+    cluster.expect("SerfMajorityLost")
 
 
 def workload(cluster):
@@ -235,11 +237,12 @@ def main():
     enter()
     rules = (PACKAGING / "prometheus/alerts.yml").read_text()
     start_prometheus(rules)
+    wait_for("SerfNoAgents", lambda: query('ALERTS{alertname="SerfNoAgents"}'))
     cases = [healthy, crashes, no_seed, wrong_key, firewall, workload, full_disk, large_state, old_key, upgrade]
     clusters = [Cluster(f"serf-{case.__name__}") for case in cases]
     with ThreadPoolExecutor(len(cases)) as pool:
         list(pool.map(lambda case, cluster: case(cluster), cases, clusters))
-    untested = set(re.findall(r"alert: (\w+)", rules)).difference(*(it.fired for it in clusters))
+    untested = set(re.findall(r"alert: (\w+)", rules)).difference({"SerfNoAgents"}, *(it.fired for it in clusters))
     assert not untested, f"no case for {untested}"
     false_alarms = query('last_over_time(ALERTS{job="serf-healthy"}[10m])')
     assert not false_alarms, false_alarms

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use super::Agent;
 use crate::catalogue::RECORD_PREFIX;
 use crate::rpc::protocol::DrainResponse;
+use crate::text::list;
 
 pub(super) const QUERY_NAME: &str = "serf:applied";
 const APPLIED: &[u8] = b"applied";
@@ -31,7 +32,6 @@ const SILENT_ROUNDS: u8 = 2;
 
 /// As many names as always fit in a query.
 const MAX_ADDRESSED: usize = 3;
-const MAX_LISTED: usize = 10;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(10);
@@ -165,15 +165,6 @@ async fn ask(
         }
     }
     Ok(())
-}
-
-fn list(names: &[Name]) -> String {
-    let shown: Vec<_> = names.iter().take(MAX_LISTED).map(Name::as_str).collect();
-    let text = crate::text::line(&shown.join(", ")).into_owned();
-    match names.len() - shown.len() {
-        0 => text,
-        more => format!("{text} and {more} more"),
-    }
 }
 
 /// Responds to a query named [`QUERY_NAME`] in the background. It changes nothing, so it needs no

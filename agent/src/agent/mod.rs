@@ -5,12 +5,14 @@ pub(crate) mod address;
 pub(crate) mod announcer;
 pub(crate) mod applied;
 pub(crate) mod audit;
+pub(crate) mod conditions;
 pub(crate) mod dissemination;
 pub(crate) mod events;
 pub(crate) mod health;
 pub(crate) mod join;
 pub(crate) mod key_age;
 mod lossy;
+mod minority;
 mod newest;
 pub(crate) mod pings;
 mod pipeline;
@@ -24,7 +26,7 @@ pub(crate) mod verified;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use serf_core::{Event, MemberEvent, UserEvent};
 use serf_tokio::files::Store;
@@ -39,6 +41,7 @@ use crate::event::AgentEvent;
 use crate::handler::Handlers;
 use crate::log::Log;
 use crate::signing::Verifier;
+use crate::sync::lock;
 use crate::telemetry::{Reading, Telemetry, of_health, of_process, of_services};
 use announcer::Announcer;
 use health::{Health, Signs};
@@ -77,6 +80,7 @@ pub(crate) struct Agent {
     /// The addresses of the seeds, including those that `srv=` and `exec=` last returned.
     pub(crate) seeds: Mutex<Vec<String>>,
     signs: Signs,
+    lost: Mutex<minority::LostMembers>,
     address: address::OwnAddress,
     key_age: KeyAge,
     pub(crate) rotation: rotation::Rotation,
@@ -120,6 +124,9 @@ impl Agent {
             catalogue,
             store,
             seeds: Mutex::default(),
+            lost: Mutex::new(minority::LostMembers::new(
+                settings.protocol.reconnect_timeout,
+            )),
             signs: Signs::default(),
             key_age: KeyAge::new(settings),
             rotation: rotation::Rotation::new(settings),
@@ -176,6 +183,14 @@ impl Agent {
             // The tags as announced. Old protocol versions omit some.
             self.handlers.set_tags(member.tags());
         }
+        if let Event::Member(MemberEvent {
+            kind,
+            member,
+            cause,
+        }) = event
+        {
+            lock(&self.lost).note(member.name(), *kind, cause, Instant::now());
+        }
         if let Event::KeyringChanged = event {
             self.key_age.on_keyring_changed();
         }
@@ -212,6 +227,14 @@ impl Agent {
             .judge(stats, leaving)
             .with(doubt)
             .with(self.address.lost());
+        for condition in self.conditions(stats) {
+            let message = Some(condition.message());
+            health = if condition.degrades {
+                health.with(message)
+            } else {
+                health.warning(message)
+            };
+        }
         for (command, handler) in self.handlers.stats() {
             health = health.with_handler(&command, &handler);
         }

@@ -14,7 +14,7 @@
 mod dials;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,6 +56,8 @@ pub(crate) struct Policy {
     pub(crate) expects_peers: bool,
     /// Whether it has restored members from its snapshot.
     pub(crate) restored_peers: bool,
+    /// Whether the instances of live members are judged by connecting, too.
+    pub(crate) verifies_backends: bool,
 }
 
 /// A member that this node saw fail, or has not met since its restart.
@@ -103,7 +105,7 @@ impl Missing {
     }
 }
 
-fn is_healthy(instance: &Instance) -> bool {
+pub(super) fn is_healthy(instance: &Instance) -> bool {
     instance.state == State::Up || instance.damped
 }
 
@@ -132,6 +134,8 @@ pub(super) struct Doubt {
     until: Option<Duration>,
     /// The services that have accepted a connection during this doubt.
     tcp_services: BTreeSet<String>,
+    /// The last connection to each instance of a live member during this doubt, with its time.
+    control_dials: BTreeMap<SocketAddr, (Dialled, Duration)>,
     /// The name after which the next round's retries begin.
     last_retried: String,
 }
@@ -150,6 +154,7 @@ impl Doubt {
             missing: saved.map(|it| (it.host.name.clone(), it)).collect(),
             until: Some(now + RECOVERY_GRACE),
             tcp_services: BTreeSet::new(),
+            control_dials: BTreeMap::new(),
             last_retried: String::new(),
         }
     }
@@ -317,6 +322,7 @@ impl Doubt {
         if self.until.is_none() {
             self.missing.values_mut().for_each(|it| it.kept = None);
             self.tcp_services.clear();
+            self.control_dials.clear();
         }
         self.missing
             .retain(|_, it| !it.remembered || it.kept.is_some());

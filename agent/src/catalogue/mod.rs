@@ -1,7 +1,7 @@
 //! The catalogue: members, services, key-value state and last events, as a series of [`Snapshot`]s.
 //!
 //! - `instance`, `snapshot`, `events`: the data
-//! - `doubt`, `damping`: pure rules that decide what is listed
+//! - `doubt`, `verification`, `damping`: pure rules that decide what is listed
 //! - `update`: the task that applies them; `inbox`: its input; `saved`, `failures`: what outlasts a restart
 
 mod damping;
@@ -15,6 +15,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 mod update;
+mod verification;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};

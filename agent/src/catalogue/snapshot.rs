@@ -26,6 +26,8 @@ pub(crate) struct Snapshot {
     pub(crate) events: Arc<BTreeMap<String, LastEvent>>,
     pub(crate) states: AllStates,
     pub(crate) trust: Trust,
+    /// The members with an instance that `verify_backends` withholds.
+    pub(crate) unreachable: Arc<BTreeSet<String>>,
 }
 
 impl Snapshot {

@@ -18,6 +18,7 @@ const POLICY: Policy = Policy {
     limit: Duration::from_secs(500),
     expects_peers: true,
     restored_peers: true,
+    verifies_backends: false,
 };
 
 /// Node 0 is a load balancer. Node `n` offers `web` on port `n`.
@@ -265,6 +266,39 @@ fn backends_that_accept_again_together_are_listed_within_two_rounds() {
     assert_eq!(listed(6, &[]), 150);
     // Those that accept are still dialled in every round.
     assert_eq!(listed(7, &addresses[149..]), 149);
+}
+
+#[test]
+fn a_minority_drops_silent_failed_members_whichever_live_one_it_reaches() {
+    for near in [181, 250] {
+        let (mut lb, mut hosts) = after_mass_failure(150);
+        hosts[80..]
+            .iter_mut()
+            .for_each(|host| host.status = Status::Alive);
+        let near = SocketAddr::from(([10, 0, 0, near], 80));
+        let dial = |addr| {
+            (
+                addr,
+                if addr == near {
+                    Dialled::Accepted
+                } else {
+                    Dialled::Silent
+                },
+            )
+        };
+        let is_any_kept = |lb: &mut Balancer, second| {
+            lb.observe(second, &hosts)
+                .0
+                .iter()
+                .any(|host| host.is_preserved())
+        };
+        assert!(is_any_kept(&mut lb, 2));
+        for second in 2..6 {
+            let round = lb.0.targets().into_iter().map(dial).collect();
+            lb.0.record(&round, Duration::from_secs(second));
+        }
+        assert!(!is_any_kept(&mut lb, 6));
+    }
 }
 
 #[test]

@@ -24,6 +24,7 @@ use super::failures::{Circumstances, Failures};
 use super::inbox::Inbox;
 use super::saved::SavedMembers;
 use super::snapshot::{Directory, Host, Snapshot, Trust};
+use super::verification::Verification;
 use crate::catch_up::{CatchUp, Phase};
 
 /// The first change is published at once. Then the task rests for a multiple of the time it took, so
@@ -41,7 +42,10 @@ const UNLISTED_POLL_INTERVAL: Duration = Duration::from_secs(5);
 const DIAL_INTERVAL: Duration = Duration::from_secs(2);
 /// Long enough for one lost SYN.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
-const MAX_CONCURRENT_DIALS: usize = 64;
+const MAX_CONCURRENT_DIALS: usize = 128;
+
+/// The time between the starts of two rounds of `verify_backends`.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A catalogue that starts later than this after its agent has no earlier answers to continue.
 const RESUME_WITHIN: Duration = Duration::from_secs(30);
@@ -62,6 +66,8 @@ pub(super) async fn run(
     let mut builder = spawn_blocking(load).await.ok()?;
     let mut dials = JoinSet::new();
     let mut next_dial = Instant::now();
+    let mut verifications = JoinSet::new();
+    let mut next_verification = Instant::now();
     let mut next_poll = None;
     let mut due = true;
     loop {
@@ -102,6 +108,11 @@ pub(super) async fn run(
                 builder.doubt.record(&round, inbox.now());
                 due = true;
             }
+            () = sleep_until(next_verification), if policy.verifies_backends && verifications.is_empty() => {
+                verifications.spawn(dial_all(builder.verification.targets()));
+                next_verification = Instant::now() + VERIFY_INTERVAL;
+            }
+            Some(Ok(round)) = verifications.join_next() => due = builder.verification.record(&round),
             Ok(()) = catch_up.finished(), if !builder.doubt.caught_up => due = true,
             () = handle.stopped() => return None,
         }
@@ -143,6 +154,7 @@ struct Builder {
     snapshot: Snapshot,
     parsed: HashMap<Name, Parsed>,
     doubt: Doubt,
+    verification: Verification,
     saved: Option<SavedMembers>,
     failures: Failures,
     policy: Policy,
@@ -170,6 +182,7 @@ impl Builder {
                 local: local.to_string(),
                 ..Snapshot::default()
             },
+            verification: Verification::default(),
             parsed: HashMap::new(),
             doubt: Doubt::new(policy, local, members, inbox.now()),
             saved,
@@ -203,6 +216,9 @@ impl Builder {
         };
         self.failures.complete(&mut announced, &circumstances);
         let (mut hosts, trust) = self.doubt.observe(&announced, score, now);
+        if self.policy.verifies_backends {
+            self.snapshot.unreachable = Arc::new(self.verification.apply(&mut hosts));
+        }
         damp(&mut hosts, &flapping);
         hosts.sort_by(|a, b| a.name.cmp(&b.name));
         if hosts != self.snapshot.directory.hosts {
@@ -274,6 +290,8 @@ async fn dial(addr: SocketAddr) -> Option<Dialled> {
         Ok(_) => Some(Dialled::Accepted),
         Err(ErrorKind::ConnectionRefused) => Some(Dialled::Refused),
         Err(ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable) => Some(Dialled::Silent),
+        // A route or a firewall of this host forbids the connection.
+        Err(ErrorKind::PermissionDenied | ErrorKind::InvalidInput) => Some(Dialled::Silent),
         Err(_) => None,
     }
 }

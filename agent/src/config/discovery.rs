@@ -20,6 +20,8 @@ pub(crate) struct Discovery {
     /// The fraction of live members below which self-preservation begins.
     pub(crate) doubt_below: f64,
     pub(crate) doubt_timeout: Duration,
+    /// Whether instances are judged by connecting to them from this agent.
+    pub(crate) verify_backends: bool,
     /// The listen address and the domain of the DNS server.
     pub(crate) dns: Option<(String, String)>,
     /// The token for HTTP writes. If it is empty, all writes are refused.
@@ -74,6 +76,7 @@ impl Extensions {
             templates,
             doubt_below,
             doubt_timeout: self.doubt_timeout.0,
+            verify_backends: self.verify_backends,
             dns: (!self.dns_addr.is_empty()).then_some((self.dns_addr, domain)),
             http_auth: self.http_auth,
             http_hosts: self.http_hosts,

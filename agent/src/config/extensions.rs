@@ -34,6 +34,7 @@ config! {
         templates: Vec<RawTemplate>,
         doubt_below: Option<f64>,
         doubt_timeout: GoDuration,
+        verify_backends: bool,
         detection_time: GoDuration,
         dns_addr: String,
         dns_domain: String,

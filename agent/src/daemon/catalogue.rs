@@ -17,6 +17,7 @@ pub(super) fn start(
     let restored_peers = snapshot_has_peers(settings);
     let policy = Policy {
         restored_peers,
+        verifies_backends: discovery.verify_backends,
         below: discovery.doubt_below,
         timeout: discovery.doubt_timeout,
         limit: settings.protocol.reconnect_timeout,
@@ -27,7 +28,7 @@ pub(super) fn start(
     };
     let catch_up = CatchUp::start(handle.clone(), &settings.protocol, policy.expects_peers);
     let catalogue = Catalogue::new(handle, policy, catch_up, store);
-    if settings.http_addr.is_some() {
+    if settings.http_addr.is_some() || discovery.verify_backends {
         // Self-preservation must see the cluster before the first request. DNS and templates subscribe
         // when they start.
         catalogue.snapshots();

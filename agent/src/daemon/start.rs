@@ -11,7 +11,9 @@ use super::console::{Console, local_addr, shown_addr};
 use super::handover::Handover;
 use super::source::{Loaded, Source, host_name};
 use super::{addresses, http, network, reaper};
-use crate::agent::{Agent, address, audit, dissemination, events, key_age, pings, storage};
+use crate::agent::{
+    Agent, address, audit, conditions, dissemination, events, key_age, pings, storage,
+};
 use crate::config::Settings;
 use crate::demo::Demo;
 use crate::handler::Gate;
@@ -118,6 +120,7 @@ async fn bind_address(settings: &Settings, console: Console) -> Result<String, S
 fn spawn_watchers(agent: &Arc<Agent>, settings: &Settings) {
     tokio::spawn(address::watch(Arc::clone(agent)));
     tokio::spawn(audit::watch(Arc::clone(agent)));
+    tokio::spawn(conditions::watch(Arc::clone(agent)));
     tokio::spawn(dissemination::watch(Arc::clone(agent)));
     tokio::spawn(pings::watch(Arc::clone(agent)));
     if settings.snapshot.is_some() {

@@ -52,11 +52,13 @@ const REASONS: &[&str] = &[
     "doubt",
     "handler-late",
     "leaving",
+    "minority",
     "slow",
     "udp-one-way",
 ];
 const WARNINGS: &[&str] = &[
     "empty-secret",
+    "even-split",
     "events-missed",
     "handler-failed",
     "handler-loss",
@@ -66,6 +68,7 @@ const WARNINGS: &[&str] = &[
     "snapshot",
     "store",
     "template",
+    "unreachable-backends",
 ];
 
 /// Each of `messages` begins with its code and a colon.

@@ -8,6 +8,7 @@ mod audit;
 mod catching_up;
 mod cluster;
 mod command_line;
+mod conditions;
 mod containers;
 mod drains;
 mod event_bursts;

@@ -15,6 +15,9 @@ use super::{Doubt, Host, Instance, Missing, healthy};
 /// How many of the members that accepted no connection are dialled again in one round.
 const RETRIES_PER_ROUND: usize = 4;
 
+/// How many live instances of a service are tried in one round, until one accepts.
+const CONTROLS_PER_ROUND: usize = 32;
+
 /// The result of a TCP connection attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::catalogue) enum Dialled {
@@ -35,7 +38,7 @@ impl Doubt {
     }
 
     /// Returns the addresses to connect to: the gossip port and the instances of each missing member
-    /// that is due and, for comparison, one instance of each of their services on a live member.
+    /// that is due and, for comparison, instances of their services on live members.
     pub(in crate::catalogue) fn targets(&self) -> BTreeSet<SocketAddr> {
         let mut targets = BTreeSet::new();
         let mut services = BTreeSet::new();
@@ -46,11 +49,47 @@ impl Doubt {
             targets.extend(healthy(host).map(|it| host.addr_of(it)));
             services.extend(healthy(host).map(|it| &it.service));
         }
-        for host in self.alive.iter().filter(|host| !host.suspected) {
-            let controls = healthy(host).filter(|it| services.remove(&it.service));
-            targets.extend(controls.map(|it| host.addr_of(it)));
-        }
+        targets.extend(self.controls(&services));
         targets
+    }
+
+    /// Returns, for each service, a live instance that has accepted, or else those whose turn it is. In a
+    /// minority, most members that still count as alive are beyond the partition too.
+    fn controls(&self, services: &BTreeSet<&String>) -> Vec<SocketAddr> {
+        let mut candidates: BTreeMap<&str, Vec<SocketAddr>> = BTreeMap::new();
+        for host in self.alive.iter().filter(|host| !host.suspected) {
+            for instance in healthy(host).filter(|instance| services.contains(&instance.service)) {
+                candidates
+                    .entry(&instance.service)
+                    .or_default()
+                    .push(host.addr_of(instance));
+            }
+        }
+        let has_accepted = |addr: &&SocketAddr| {
+            matches!(self.control_dials.get(*addr), Some((Dialled::Accepted, _)))
+        };
+        let mut controls = Vec::new();
+        for mut addrs in candidates.into_values() {
+            if let Some(accepting) = addrs.iter().find(has_accepted) {
+                controls.push(*accepting);
+            } else {
+                addrs.sort_by_key(|addr| self.control_dials.get(addr).map(|(_, time)| *time));
+                controls.extend(addrs.into_iter().take(CONTROLS_PER_ROUND));
+            }
+        }
+        controls
+    }
+
+    fn record_controls(&mut self, round: &BTreeMap<SocketAddr, Dialled>, now: Duration) {
+        let earlier = std::mem::take(&mut self.control_dials);
+        for host in &self.alive {
+            for addr in healthy(host).map(|instance| host.addr_of(instance)) {
+                let latest = round.get(&addr).map(|result| (*result, now));
+                if let Some(dial) = latest.or(earlier.get(&addr).copied()) {
+                    self.control_dials.insert(addr, dial);
+                }
+            }
+        }
     }
 
     /// Takes the results of one round of connections to the [`targets`](Self::targets).
@@ -59,6 +98,7 @@ impl Doubt {
         round: &BTreeMap<SocketAddr, Dialled>,
         now: Duration,
     ) {
+        self.record_controls(round, now);
         let result = |addr| round.get(&addr).copied();
         let mut reachable = BTreeSet::new();
         for host in self.missing.values().map(|it| &it.host).chain(&self.alive) {

@@ -265,7 +265,7 @@ impl Connection {
         let member = members.iter().find(|member| member.name().as_str() == node);
         let response = msg::HistoryResponse {
             status: member.map_or_else(String::new, |member| member.status().to_string()),
-            history: self.agent.stories.of(&node),
+            history: self.agent.history(&node).await.map_err(refused)?,
         };
         self.reply_with("", &response).await
     }

@@ -1,0 +1,137 @@
+//! Lasting problems between this agent and other members. `/healthz`, the metrics, the log and `serf why`
+//! all take them from here, so they agree.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serf_core::Name;
+use serf_tokio::{Stats, Stopped};
+
+use super::Agent;
+use crate::rpc::protocol::Happening;
+use crate::sync::lock;
+use crate::text;
+
+/// How often conditions are compared with those that were logged.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The number of polls after which the node is asked about members that it has reaped. It remembers a
+/// forced leave for five minutes.
+const POLLS_PER_REVIEW: u64 = 12;
+
+pub(super) struct Condition {
+    code: &'static str,
+    text: String,
+    /// Whether it makes the agent degraded, or is only a warning.
+    pub(super) degrades: bool,
+    /// The members that it is about.
+    members: Vec<String>,
+}
+
+impl Condition {
+    pub(super) fn message(&self) -> String {
+        format!("{}: {}", self.code, self.text)
+    }
+
+    /// Returns a warning that names its members, if it has any.
+    fn warning(code: &'static str, text: &str, members: Vec<String>) -> Option<Self> {
+        (!members.is_empty()).then(|| Self {
+            code,
+            text: format!("{text}: {}", text::list(&members)),
+            degrades: false,
+            members,
+        })
+    }
+}
+
+impl Agent {
+    pub(super) fn conditions(&self, stats: &Stats) -> Vec<Condition> {
+        let snapshot = self.catalogue.current().unwrap_or_default();
+        let unreachable = Condition::warning(
+            "unreachable-backends",
+            "this agent cannot connect to services of these members, and does not list them",
+            snapshot.unreachable.iter().cloned().collect(),
+        );
+        [self.minority(stats.alive), unreachable]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    fn minority(&self, alive: usize) -> Option<Condition> {
+        let lost = lock(&self.lost).names(Instant::now());
+        // The failure of a single member is no split.
+        if lost.len() < alive.max(2) {
+            return None;
+        }
+        let degrades = lost.len() > alive;
+        Some(Condition {
+            code: if degrades { "minority" } else { "even-split" },
+            text: format!(
+                "this agent has lost {} of {} members, and cannot tell whether they have failed or it is cut off from them",
+                lost.len(),
+                lost.len() + alive
+            ),
+            degrades,
+            members: lost.iter().map(Name::to_string).collect(),
+        })
+    }
+
+    /// Returns the history of a member, or of all if the name is empty, followed by the conditions that
+    /// concern it now.
+    pub(crate) async fn history(&self, member: &str) -> Result<Vec<Happening>, Stopped> {
+        let local = self.handle.name().as_str();
+        let subject = if member.is_empty() { local } else { member };
+        let now = jiff::Timestamp::now().as_millisecond();
+        let mut history = self.stories.of(member);
+        for condition in self.conditions(&self.handle.stats().await?) {
+            if subject == local || condition.members.iter().any(|name| name == subject) {
+                history.push(Happening {
+                    node: subject.to_owned(),
+                    time: now,
+                    event: condition.code.to_owned(),
+                    cause: condition.text,
+                    count: 1,
+                    since: now,
+                });
+            }
+        }
+        Ok(history)
+    }
+
+    /// Forgets the members that were forced to leave after the node had reaped them, which is no event.
+    async fn review_departures(&self) -> Result<(), Stopped> {
+        let lost = lock(&self.lost).names(Instant::now());
+        for name in lost {
+            if self.handle.has_pending_leave(&name).await? {
+                lock(&self.lost).forget(&name);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Logs each condition when it begins, changes and ends, until the node stops.
+pub(crate) async fn watch(agent: Arc<Agent>) -> Result<(), Stopped> {
+    let mut logged: Vec<Condition> = Vec::new();
+    let mut polls = 0;
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        polls += 1;
+        if polls % POLLS_PER_REVIEW == 0 {
+            agent.review_departures().await?;
+        }
+        let current = agent.conditions(&agent.handle.stats().await?);
+        let codes: BTreeSet<_> = current.iter().map(|condition| condition.code).collect();
+        for ended in logged.iter().filter(|old| !codes.contains(old.code)) {
+            tracing::info!(target: "agent", "The condition '{}' has ended", ended.code);
+        }
+        for condition in &current {
+            if !logged.iter().any(|old| old.text == condition.text) {
+                tracing::warn!(target: "agent", "{}", condition.message());
+            }
+        }
+        logged = current;
+    }
+}

@@ -1,0 +1,64 @@
+//! Lasting problems appear alike in `/healthz`, the metrics, the log and `serf why`.
+
+use std::net::TcpListener;
+
+use crate::containers::{start, wait_for_status};
+use crate::http::{ask, get};
+use crate::support::{Agent, Which, eventually, stdout};
+
+/// Waits until the agent reports a condition about a member everywhere. It stays ready meanwhile.
+pub(crate) fn wait_for_condition(agent: &Agent, code: &str, member: &str) {
+    agent.process.wait_for(&format!("[WARN] agent: {code}: "));
+    assert!(ask(agent, "GET", "/healthz", &[]).1.contains(code));
+    assert!(
+        ask(agent, "GET", "/metrics", &[])
+            .1
+            .contains(&format!("\"{code}\"}} 1"))
+    );
+    assert!(stdout(&agent.run(Which::Ours, "why", &[member])).contains(code));
+    assert_eq!(ask(agent, "GET", "/readyz", &[]).0, 200);
+}
+
+pub(crate) fn wait_for_end(agent: &Agent, code: &str) {
+    eventually(code, || match ask(agent, "GET", "/healthz", &[]).1 {
+        body if body.contains(code) => Err(body),
+        _ => Ok(()),
+    });
+}
+
+#[test]
+fn a_minority_says_that_it_cannot_tell_who_has_failed() {
+    let a = start("a", &["-set=doubt_below=0"]);
+    let join = format!("-join={}", a.ip);
+    let _b = start("b", &[&join]);
+    let others = ["c", "d", "e"].map(|name| start(name, &[&join]));
+    a.wait_for_members(&["a", "b", "c", "d", "e"].map(|name| (name, "alive")));
+    drop(others);
+    wait_for_condition(&a, "minority", "c");
+    assert_eq!(ask(&a, "GET", "/healthz", &[]).0, 503);
+    a.run(Which::Ours, "force-leave", &["c"]);
+    wait_for_status(&a, "/healthz", 200);
+    assert!(ask(&a, "GET", "/healthz", &[]).1.contains("even-split"));
+    a.run(Which::Ours, "force-leave", &["d"]);
+    wait_for_end(&a, "even-split");
+}
+
+#[test]
+fn a_balancer_lists_only_the_live_backends_that_it_can_connect_to() {
+    let lb = start("lb", &["-set=verify_backends=true"]);
+    let join = format!("-join={}", lb.ip);
+    let [near, far] = ["near", "far"].map(|name| start(name, &[&join, "-tag=svc:web=8080"]));
+    let _near = TcpListener::bind((near.ip, 8080)).unwrap();
+    let listed = |agent| {
+        get(agent, "/v1/services?state=up")
+            .unwrap()
+            .as_array()
+            .unwrap()
+            .len()
+    };
+    wait_for_condition(&lb, "unreachable-backends", "far");
+    assert_eq!((listed(&lb), listed(&near)), (1, 2));
+    let _far = TcpListener::bind((far.ip, 8080)).unwrap();
+    wait_for_end(&lb, "unreachable-backends");
+    assert_eq!(listed(&lb), 2);
+}
