@@ -150,6 +150,16 @@ pub enum Event {
     /// because a legacy member had relayed it. This is not a second delivery: pass it to
     /// [`UserCoalescer::date`](crate::coalesce::UserCoalescer::date), or ignore it.
     UserEventDated(UserEvent),
+    /// Another member has asked to read or change this node's keyring. The operation may still fail.
+    #[non_exhaustive]
+    KeyOperation {
+        /// `list-keys`, `install-key`, `use-key` or `remove-key`.
+        operation: String,
+        /// The member, if the request names it.
+        from: Option<Name>,
+        /// The address that gets the response.
+        addr: SocketAddr,
+    },
 }
 
 /// A request to this node alone. Cheap to clone.

@@ -34,8 +34,25 @@ pub(crate) struct Dest {
     pub(crate) tree: bool,
     /// The member's id for [`Message::Recipient`](crate::message::Message::Recipient).
     pub(crate) id: u16,
-    /// Encrypt with the primary key even if the peer uses another one.
-    pub(crate) primary_key: bool,
+    pub(crate) key: KeyChoice,
+}
+
+/// The key that encrypts a datagram. Unlike an `Option`, it takes one byte.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeyChoice(u8);
+
+impl KeyChoice {
+    /// The key that the peer is known to use, or else the primary key.
+    pub(crate) const OF_PEER: Self = Self(u8::MAX);
+
+    /// Chooses a key by its index in the keyring.
+    pub(crate) const fn at(index: u8) -> Self {
+        Self(index)
+    }
+
+    pub(crate) fn index(self) -> Option<u8> {
+        (self != Self::OF_PEER).then_some(self.0)
+    }
 }
 
 impl Dest {
@@ -49,7 +66,7 @@ impl Dest {
             extended: false,
             tree: false,
             id: 0,
-            primary_key: false,
+            key: KeyChoice::OF_PEER,
         }
     }
 }
@@ -69,7 +86,7 @@ impl Cx {
             extended: profile.extended && wire == Wire::Native,
             tree: profile.tree && self.tree,
             id: profile.id as u16,
-            primary_key: false,
+            key: KeyChoice::OF_PEER,
         }
     }
 

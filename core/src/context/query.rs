@@ -68,6 +68,11 @@ impl QueuedQuery {
         })
     }
 
+    /// Returns `true` for the key operation that carries no key.
+    pub(crate) fn lists_keys(&self) -> bool {
+        *self.name == *KeyOperation::List.query_name()
+    }
+
     /// Returns `true` for a key operation.
     pub(crate) fn is_about_keys(&self) -> bool {
         KeyOperation::is_asked_by(&self.name)

@@ -349,8 +349,8 @@ impl Node {
                 let cx = &mut self.cx;
                 let is_idle = coordinates.on_ack(slot, sent, wire, ack.payload, cx);
                 if let Some(record) = self.members.get(slot) {
-                    let envelope = &self.transport.envelope;
-                    envelope.offer_primary_key(KEY_OFFER_SEQ, &record.profile, cx);
+                    let envelope = &mut self.transport.envelope;
+                    envelope.on_probe_answered(&record.profile, cx);
                     if is_idle {
                         self.push_pull.redial.on_idle_member(record, cx);
                     }

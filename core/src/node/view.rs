@@ -1,6 +1,7 @@
 //! The read-only accessors of a node.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Node;
@@ -260,6 +261,23 @@ impl Node {
     #[must_use]
     pub fn keyring(&self) -> Option<&Keyring> {
         self.transport.envelope.keys()
+    }
+
+    /// Returns the live members that keep to another key than this node's primary one, usually because they
+    /// have missed a rotation. The node finds that out, and its end, when it probes them.
+    #[must_use]
+    pub fn members_without_primary_key(&self) -> Vec<Name> {
+        let peer_keys = &self.transport.envelope.peer_keys;
+        if peer_keys.is_empty() {
+            return Vec::new();
+        }
+        let timeout = self.cx.params.probe_timeout;
+        let records = self.members.table().iter().map(|(_, record)| record);
+        records
+            .filter(|record| record.state().is_live())
+            .filter(|record| peer_keys.lacks_primary(record.profile.addr, timeout, self.cx.now))
+            .map(|record| record.profile.name.clone())
+            .collect()
     }
 
     /// Returns the number of keyring changes. Always zero without

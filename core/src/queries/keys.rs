@@ -191,6 +191,13 @@ impl QueryHandler<'_> {
         name: &str,
         query: &message::Query<'_>,
     ) -> Option<Zeroizing<Vec<u8>>> {
+        if !self.state.key_tasks.has_asked(query.key()) {
+            self.cx.event(Event::KeyOperation {
+                operation: name.to_owned(),
+                from: Name::try_from(query.source_name).ok(),
+                addr: query.source,
+            });
+        }
         if name == "list-keys" {
             let mut answer = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
             self.list_keys(&mut answer);

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::QueryHandler;
 use super::collector::MAX_OPEN;
 use crate::context::Cx;
+use crate::context::dest::{Dest, KeyChoice};
 use crate::context::outbox::Output;
 use crate::context::query::QueuedQuery;
 use crate::context::timers::Timer;
@@ -24,6 +25,9 @@ const REMINDER_ROUNDS: u32 = 3;
 
 /// The maximum number of members to which one query is resent.
 const MAX_REMINDED: usize = 64;
+
+/// The maximum number of keys under which a request for the key list is resent.
+const MAX_KEYS_TRIED: usize = 16;
 
 /// The queries to resend, with their deadlines.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -65,6 +69,23 @@ impl QueryHandler<'_> {
         silent.take(MAX_REMINDED).cloned().collect()
     }
 
+    /// Resends a request for the key list under the other installed keys. The member may have missed a
+    /// rotation, and its response shows which key it has. Requests that carry a key are never sent so.
+    fn remind_in_other_keys(&mut self, to: Dest, query: &Arc<QueuedQuery>) {
+        let Some(ring) = self.envelope.keys().filter(|_| query.lists_keys()) else {
+            return;
+        };
+        let usual = self.envelope.key_for(to.addr);
+        let count = ring.keys().len().min(MAX_KEYS_TRIED) as u8;
+        for index in (0..count).filter(|index| *index != usual) {
+            let key = KeyChoice::at(index);
+            self.cx.push(Output::Question {
+                to: Dest { key, ..to },
+                query: Arc::clone(query),
+            });
+        }
+    }
+
     /// Resends the queries that are due.
     pub(crate) fn remind(&mut self) {
         while let Some(query) = self.state.reminders.take_due(self.cx) {
@@ -73,6 +94,7 @@ impl QueryHandler<'_> {
                 let record = self.members.named((&name).into());
                 if let Some(record) = record.filter(|record| record.state().is_live()) {
                     let to = self.cx.dest(&record.profile);
+                    self.remind_in_other_keys(to, &query);
                     let query = Arc::clone(&query);
                     self.cx.counters.reminders += 1;
                     self.cx.push(Output::Question { to, query });

@@ -2,16 +2,16 @@
 //! and 2.4).
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::peer_keys::PeerKeys;
 use crate::action::StreamFailure;
 use crate::context::Cx;
-use crate::context::dest::Dest;
+use crate::context::dest::{Dest, KeyChoice};
 use crate::event::Event;
 use crate::keyring::Keyring;
 use crate::member::Profile;
@@ -26,9 +26,6 @@ use crate::wire::seal::{self, FRAME_FIRST_BYTE, PACKET_OVERHEAD, Seal, SealError
 
 /// The minimum interval between reports of decryption failures.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
-
-/// The maximum number of peers whose non-primary key is tracked. Others get the primary key.
-const MAX_BEHIND: usize = 1024;
 
 /// The sequence number of a ping that only offers the primary key. Nothing waits for its ack.
 pub(crate) const KEY_OFFER_SEQ: u32 = u32::MAX;
@@ -56,8 +53,7 @@ pub(crate) struct Envelope {
     /// A reusable buffer for decryption.
     #[serde(skip)]
     scratch: Vec<u8>,
-    /// Peers that use a non-primary key, with its index and the time of its last use.
-    behind: BTreeMap<SocketAddr, (u8, Instant)>,
+    pub(crate) peer_keys: PeerKeys,
     /// The index of the key that decrypted the last stream frame.
     #[serde(skip)]
     pub(crate) key_in_hand: u8,
@@ -82,15 +78,17 @@ impl Envelope {
             undecryptable: false,
             exposed: false,
             exposes: false,
-            behind: BTreeMap::new(),
+            peer_keys: PeerKeys::new(),
             key_in_hand: 0,
         }
     }
 
     pub(crate) fn set_keys(&mut self, keys: Keyring) {
+        if let Some(ring) = &self.ring {
+            self.peer_keys.on_keyring_changed(&ring.keys, &keys);
+        }
         let sealer = Sealer::new(&keys);
         self.ring = Some(Box::new(Ring { keys, sealer }));
-        self.behind.clear();
     }
 
     pub(crate) fn label(&self) -> &Label {
@@ -127,28 +125,35 @@ impl Envelope {
         self.label.append_header(buf);
     }
 
-    /// Records which key a peer has used. A peer that was down during a key change still gets
-    /// packets that it can decrypt, so it stays a member and receives the next key operation.
+    /// Records which key a peer has used.
     #[inline]
     fn opened_by(&mut self, from: SocketAddr, key: usize, now: Instant) {
-        if key == 0 && self.behind.is_empty() {
-            return;
-        }
-        let key = u8::try_from(key).unwrap_or(0);
-        match key {
-            0 => drop(self.behind.remove(&from)),
-            _ if self.behind.len() < MAX_BEHIND => drop(self.behind.insert(from, (key, now))),
-            _ => {}
+        if key > 0 || !self.peer_keys.is_empty() {
+            self.peer_keys
+                .on_used(from, u8::try_from(key).unwrap_or(0), now);
         }
     }
 
-    /// Returns to the primary key for a peer that has sent nothing since it was pinged. It may have
-    /// removed the other key.
+    /// Records that a peer has not answered a ping in time.
     pub(crate) fn on_probe_timeout(&mut self, peer: SocketAddr, cx: &Cx) {
-        let stale = |(_, used): &(u8, Instant)| cx.now.since(*used) > cx.params.probe_timeout;
-        if self.behind.get(&peer).is_some_and(stale) {
-            self.behind.remove(&peer);
+        self.peer_keys
+            .on_silence(peer, cx.params.probe_timeout, cx.now);
+    }
+
+    /// Offers the primary key to a member that has answered a probe in another one.
+    #[inline]
+    pub(crate) fn on_probe_answered(&mut self, member: &Profile, cx: &mut Cx) {
+        if !self.peer_keys.is_empty() {
+            self.peer_keys.on_offer(member.addr, cx.now);
+            self.offer_primary_key(KEY_OFFER_SEQ, member, cx);
         }
+    }
+
+    /// Tries another key for a peer that could not decrypt a stream. It may never dial this node itself.
+    pub(crate) fn on_key_refused(&mut self, peer: SocketAddr, cx: &Cx) {
+        let count = self.keys().map_or(0, |ring| ring.keys().len());
+        self.peer_keys
+            .on_refused(peer, count, cx.params.probe_timeout, cx.now);
     }
 
     /// Pings a member under the primary key, if it has last used another one.
@@ -156,10 +161,10 @@ impl Envelope {
     /// Two nodes that have both changed keys would otherwise keep answering each other in the old one, and a
     /// suspect that has removed the old one could not answer at all.
     pub(crate) fn offer_primary_key(&self, seq: u32, member: &Profile, cx: &mut Cx) {
-        if !self.behind.is_empty() && member.tree && self.key_for(member.addr) > 0 {
+        if !self.peer_keys.is_empty() && member.tree && self.key_for(member.addr) > 0 {
             let mut to = cx.dest(member);
             // The member may lack the key, so gossip in this packet could be lost.
-            to.primary_key = true;
+            to.key = KeyChoice::at(0);
             to.piggyback = false;
             cx.ping(seq, &member.name, to);
         }
@@ -167,7 +172,7 @@ impl Envelope {
 
     /// Returns the index of the key for a peer.
     pub(crate) fn key_for(&self, to: SocketAddr) -> u8 {
-        self.behind.get(&to).map_or(0, |(key, _)| *key)
+        self.peer_keys.key_for(to)
     }
 
     /// Encrypts the packet that begins at `start`, if there are keys.
@@ -175,9 +180,11 @@ impl Envelope {
         if let Some(Ring { sealer, .. }) = self.ring.as_deref() {
             let mut seal =
                 Seal::new(sealer.nonce(self.nonces.nonce(), &self.label, false, &buf[start..]));
-            if !to.primary_key {
-                seal.key = self.key_for(to.addr).into();
-            }
+            seal.key = to
+                .key
+                .index()
+                .unwrap_or_else(|| self.key_for(to.addr))
+                .into();
             sealer.seal(buf, start, seal, self.label.as_bytes());
         }
     }

@@ -222,6 +222,13 @@ impl Transport {
         cx: &mut Cx,
     ) -> Option<Closed> {
         count_fault(fault, cx);
+        // The peer has refused this node's key, in a reply that this node may be unable to read.
+        if fault == StreamFailure::Undecryptable
+            && let Some(stream) = self.streams.get(id)
+            && stream.role != Role::Inbound
+        {
+            self.envelope.on_key_refused(stream.peer, cx);
+        }
         self.close_stream(id, Err(fault), cx)
     }
 

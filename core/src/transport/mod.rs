@@ -1,6 +1,7 @@
 //! Moves messages in and out of datagrams and streams.
 //!
 //! - `envelope`: the cluster label and encryption
+//! - `peer_keys`: the peers that need an older key
 //! - `receive`: accepting and counting datagrams
 //! - `writer`: filling packets
 //! - `streams`, `exchange`: the open streams, and the life cycle of each
@@ -10,6 +11,7 @@
 pub(crate) mod envelope;
 pub(crate) mod exchange;
 pub(crate) mod frame;
+mod peer_keys;
 mod receive;
 pub(crate) mod streams;
 mod tunnels;

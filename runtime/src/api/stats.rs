@@ -1,7 +1,7 @@
 //! Statistics of a running node.
 
 use crate::files::{SnapshotStatus, StoreStatus};
-use serf_core::{Counters, Dissemination, LamportTime, QueueReport, Reachability};
+use serf_core::{Counters, Dissemination, LamportTime, Name, QueueReport, Reachability};
 
 /// A snapshot of a node's statistics, returned by [`Handle::stats`](crate::Handle::stats).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +40,9 @@ pub struct Stats {
     /// Whether no recent traffic could be decrypted, which means that a missing key isolates this
     /// node.
     pub cannot_decrypt: bool,
+    /// The live members that have missed a key rotation; see
+    /// [`Node::members_without_primary_key`](serf_core::Node::members_without_primary_key).
+    pub members_without_primary_key: Vec<Name>,
     /// The snapshot writer's status, if a snapshot is configured.
     pub snapshot: Option<SnapshotStatus>,
     /// The status of the store beside the snapshot, if the snapshot is a regular file.

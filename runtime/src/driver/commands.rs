@@ -188,6 +188,7 @@ impl Dispatcher {
             coordinate_resets: node.coordinate_resets(),
             encrypted: node.keyring().is_some(),
             cannot_decrypt: node.cannot_decrypt(),
+            members_without_primary_key: node.members_without_primary_key(),
             snapshot: self.persistence.snapshot_status(),
             store: self.persistence.store_status(),
             joins: self.joins,
