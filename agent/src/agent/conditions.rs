@@ -53,7 +53,16 @@ impl Agent {
             "this agent cannot connect to services of these members, and does not list them",
             snapshot.unreachable.iter().cloned().collect(),
         );
-        [self.minority(stats.alive), unreachable]
+        let behind = Condition::warning(
+            "missed-rotation",
+            "these members do not use the primary key, until `serf keys -rotate` brings them up to date",
+            stats
+                .members_without_primary_key
+                .iter()
+                .map(Name::to_string)
+                .collect(),
+        );
+        [self.minority(stats.alive), unreachable, behind]
             .into_iter()
             .flatten()
             .collect()

@@ -265,6 +265,15 @@ fn log(event: &Event) {
             tracing::info!(target: "memberlist", "Incoming traffic can be decrypted again");
         }
         Event::KeyringChanged => tracing::info!(target: "serf", "The keys of this node changed"),
+        Event::KeyOperation {
+            operation,
+            from,
+            addr,
+            ..
+        } => {
+            let from = from.as_deref().unwrap_or("of unknown name");
+            tracing::info!(target: "agent", "Audit: member {from} at {addr} asks for {operation}");
+        }
         Event::Declined { peer, reason } => tracing::error!(
             target: "memberlist",
             "{peer} refuses to exchange state with this node: {reason}"

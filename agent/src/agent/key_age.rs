@@ -102,6 +102,7 @@ pub(crate) async fn follow_primary(agent: Arc<Agent>) {
         let primary = keyring.map(|it| hasher.hash_one(it.primary().as_bytes()));
         if known.is_some() && known != primary {
             agent.key_age.renew();
+            agent.rotation.on_new_primary();
         }
         known = primary;
         agent.key_age.keyring_changed.notified().await;

@@ -83,7 +83,7 @@ pub(crate) struct Agent {
     lost: Mutex<minority::LostMembers>,
     address: address::OwnAddress,
     key_age: KeyAge,
-    pub(crate) rotation: rotation::Rotation,
+    pub(crate) rotation: Arc<rotation::Rotation>,
     started: SystemTime,
     readiness: readiness::Readiness,
     losses: lossy::LossMonitor,
@@ -108,6 +108,7 @@ impl Agent {
         Self {
             losses: lossy::LossMonitor::new(handle.name().clone(), &settings.protocol),
             address: address::OwnAddress::new(&handle),
+            rotation: rotation::Rotation::start(handle.clone(), settings, store.clone()),
             bans: Bans::new(handle.clone(), node_store.clone()),
             handle,
             log,
@@ -129,7 +130,6 @@ impl Agent {
             )),
             signs: Signs::default(),
             key_age: KeyAge::new(settings),
-            rotation: rotation::Rotation::new(settings),
             started: SystemTime::now(),
             readiness: readiness::Readiness::default(),
             leaving: AtomicBool::new(false),
@@ -197,6 +197,7 @@ impl Agent {
         self.stories.note(self.handle.name(), event);
         self.losses.note(event, &self.stories);
         self.signs.note(event);
+        self.rotation.note(event);
         self.drains.note(self.handle.name(), event);
         if let Some(member) = self.catalogue.record(event) {
             let cause = format!(

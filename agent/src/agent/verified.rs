@@ -63,11 +63,17 @@ impl Agent {
     }
 
     /// Returns the event with its plain payload and signer, or logs and counts its refusal. The agents'
-    /// own query ends here.
+    /// own queries end here.
     pub(super) async fn verify(
         self: &Arc<Self>,
         mut event: Event,
     ) -> Option<(Event, Option<Signed>)> {
+        if let Event::Query(query) = &event
+            && *query.name == *super::rotation::QUERY_NAME
+        {
+            Arc::clone(&self.rotation).respond(query.clone());
+            return None;
+        }
         if let Event::Query(query) = &event
             && *query.name == *applied::QUERY_NAME
         {

@@ -180,7 +180,7 @@ async fn rotate(remote: &Remote, format: Format) -> Result<ExitCode, Failure> {
     if kept > 0 {
         let reason = match absent.is_empty() {
             true => "this agent knows no other member".to_owned(),
-            false => format!("these are absent: {}", absent.join(", ")),
+            false => format!("these are absent: {}", crate::text::list(&absent)),
         };
         say(format_args!(
             "    Old keys kept until a later rotation: {kept}, because {reason}"

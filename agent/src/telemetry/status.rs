@@ -63,6 +63,7 @@ const WARNINGS: &[&str] = &[
     "handler-failed",
     "handler-loss",
     "key-rotation",
+    "missed-rotation",
     "no-signers",
     "old-key",
     "snapshot",

@@ -45,6 +45,12 @@ fn changes_are_logged_with_their_client_and_on_peers_with_their_member() {
         assert!(line.contains("Audit: RPC client 127."), "{line}");
         b.process.wait_for(&format!("Audit: member a {change}"));
     }
+    a.run(Which::Ours, "keys", &["-list"]);
+    a.process.wait_for("asks to list the gossip keys");
+    b.process.wait_for(&format!(
+        "Audit: member a at {}:7946 asks for list-keys",
+        a.ip
+    ));
     ask(
         &a,
         "POST",

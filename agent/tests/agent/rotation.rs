@@ -1,8 +1,6 @@
 //! `serf keys -rotate`.
 
-use std::fs::File;
-use std::time::{Duration, SystemTime};
-
+use crate::conditions::{wait_for_condition, wait_for_end};
 use crate::support::{
     Agent, Scratch, Which, eventually, fresh_ip, reference_is_installed, stderr, stdout,
 };
@@ -45,12 +43,6 @@ impl Host {
     fn rotate(&self) -> String {
         eventually("a rotation", || self.try_rotate())
     }
-
-    fn age_keyring(&self) {
-        let file = File::open(self.scratch.path("keyring")).unwrap();
-        let last_week = SystemTime::now() - Duration::from_secs(7 * 24 * 3600);
-        file.set_modified(last_week).unwrap();
-    }
 }
 
 #[test]
@@ -91,17 +83,73 @@ fn a_member_that_is_down_can_return_and_gets_the_next_key() {
 }
 
 #[test]
-fn old_keys_do_not_accumulate_while_some_member_is_always_down() {
+fn a_member_without_the_primary_key_is_named_until_it_has_it() {
+    let scratch = Scratch::new("rotate");
+    let file = scratch.write("keyring", &format!("[\"{OLD}\"]"));
+    let agent = crate::containers::start("a", &["-keyring-file", &file]);
+    let a = Host { agent, scratch };
+    a.rotate();
+    let _b = Host::start(Which::Ours, "b", Some(&a));
+    wait_for_condition(&a.agent, "missed-rotation", "b");
+    a.rotate();
+    wait_for_end(&a.agent, "missed-rotation");
+}
+
+#[test]
+fn a_new_host_keeps_the_key_of_a_member_that_only_a_restarted_peer_remembers() {
+    let scratch = Scratch::new("rotate");
+    let file = scratch.write("keyring", &format!("[\"{OLD}\"]"));
+    let args = [
+        "-keyring-file",
+        &file,
+        "-snapshot",
+        &scratch.path("snapshot"),
+    ];
+    let agent = Agent::start(Which::Ours, "a", &args);
+    let mut a = Host { agent, scratch };
+    let b = Host::start(Which::Ours, "b", Some(&a));
+    a.agent.wait_for_members(&[("a", "alive"), ("b", "alive")]);
+    a.agent.run(Which::Ours, "leave", &[]);
+    a.agent.process.exit_code();
+    drop(b);
+    a.agent = Agent::start_at(Which::Ours, a.agent.ip, "a", &args);
+    let c = Host::start(Which::Ours, "c", Some(&a));
+    c.agent.wait_for_members(&[("a", "alive"), ("c", "alive")]);
+    assert!(c.rotate().contains("absent: b"));
+    assert!(a.keys().contains(&OLD.to_owned()));
+}
+
+#[test]
+fn a_pruned_member_needs_no_key_and_a_new_host_joins_with_a_copy_of_the_keyring() {
     let a = Host::start(Which::Ours, "a", None);
     let b = Host::start(Which::Ours, "b", Some(&a));
     b.agent.run(Which::Ours, "leave", &[]);
-    a.agent.wait_for_members(&[("a", "alive"), ("b", "left")]);
-    for _ in 0..3 {
-        let previous = a.keys().remove(0);
-        a.age_keyring();
-        a.rotate();
-        assert_eq!(a.keys()[1..], [previous]);
-    }
+    a.agent.run(Which::Ours, "force-leave", &["-prune", "b"]);
+    a.agent.wait_for_members(&[("a", "alive")]);
+    let _c = Host::start(Which::Ours, "c", Some(&a));
+    a.rotate();
+    assert_eq!(a.keys().len(), 1);
+
+    let file = a.scratch.write("copy", &format!("[\"{OLD}\"]"));
+    let join = format!("-retry-join={}", a.agent.ip);
+    let new = crate::containers::start("new", &["-keyring-file", &file, &join]);
+    new.process.wait_for("Join failed");
+    std::fs::copy(a.scratch.path("keyring"), &file).unwrap();
+    assert!(new.run(Which::Ours, "reload", &[]).status.success());
+    crate::containers::wait_for_status(&new, "/readyz", 200);
+}
+
+#[test]
+fn nothing_changes_if_a_member_would_restart_with_the_old_key() {
+    let a = Host::start(Which::Ours, "a", None);
+    let join = format!("-join={}", a.agent.ip);
+    let _pod = Agent::start(Which::Ours, "pod", &["-encrypt", OLD, &join]);
+    let text = a.try_rotate().unwrap_err();
+    assert!(
+        text.contains("lose the new key at a restart: pod"),
+        "{text}"
+    );
+    assert_eq!(a.keys(), [OLD]);
 }
 
 #[test]

@@ -177,7 +177,7 @@ impl Connection {
 
     pub(super) async fn rotate_key(&self) -> Replied {
         self.client().asks_to("rotate the gossip key");
-        let rotated = self.agent.rotation.run(&self.agent.handle).await;
+        let rotated = self.agent.rotation.run().await;
         self.reply_with("", &rotated.map_err(refused)?).await
     }
 
