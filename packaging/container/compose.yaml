@@ -9,6 +9,7 @@ name: serf
 services:
   serf:
     image: serf
+    platform: linux/amd64
     build:
       context: ../..
       dockerfile: packaging/container/Containerfile
