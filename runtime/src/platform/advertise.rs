@@ -68,8 +68,32 @@ struct Candidate {
     prefix_len: u8,
 }
 
-/// Returns the addresses of the interfaces that are up, in order of preference.
+impl Candidate {
+    /// An address can have a label, as in `eth0:1`.
+    fn interface_name(&self) -> &str {
+        self.interface.split(':').next().unwrap_or_default()
+    }
+
+    /// Returns whether other hosts cannot reach its interface. They can reach a bridge that has the
+    /// default route.
+    fn is_host_local(&self, default: Option<&str>) -> bool {
+        let name = self.interface_name();
+        let is_bridge = LOCAL_BRIDGES.iter().any(|prefix| name.starts_with(prefix));
+        matches!(name, "lo" | "lo0") || (is_bridge && default != Some(name))
+    }
+}
+
+/// Returns the addresses of the interfaces that are up.
 pub(crate) fn interfaces() -> std::io::Result<Vec<IpAddr>> {
+    Ok(candidates()?.iter().map(|candidate| candidate.ip).collect())
+}
+
+/// Returns the addresses that a node may advertise, in order of preference.
+pub(crate) fn advertisable() -> std::io::Result<Vec<IpAddr>> {
+    Ok(by_preference(candidates()?, default_interface().as_deref()))
+}
+
+fn candidates() -> std::io::Result<Vec<Candidate>> {
     let up = if_addrs::get_if_addrs()?
         .into_iter()
         .filter(if_addrs::Interface::is_oper_up);
@@ -82,33 +106,30 @@ pub(crate) fn interfaces() -> std::io::Result<Vec<IpAddr>> {
         index: interface.index,
         interface: interface.name,
     });
-    Ok(by_preference(
-        candidates.collect(),
-        default_interface().as_deref(),
-    ))
+    Ok(candidates.collect())
 }
 
 /// Orders addresses as HashiCorp's Serf does: those on the default route's interface come first, and
 /// then those of larger networks, which puts a virtual /32 address last. Unlike there, an interface that
-/// other hosts cannot reach comes after the rest.
+/// other hosts cannot reach is left out, unless no other has a routable address.
 fn by_preference(mut candidates: Vec<Candidate>, default: Option<&str>) -> Vec<IpAddr> {
+    let is_reachable =
+        |candidate: &Candidate| !candidate.is_host_local(default) && rank(candidate.ip) <= PUBLIC;
+    if candidates.iter().any(is_reachable) {
+        // Loopback stays as the last resort of a socket that lacks the family of the routable address.
+        candidates
+            .retain(|candidate| !candidate.is_host_local(default) || candidate.ip.is_loopback());
+    }
     candidates.sort_by_key(|candidate| {
-        // An address can have a label, as in `eth0:1`.
-        let name = candidate.interface.split(':').next().unwrap_or_default();
-        let is_loopback = matches!(name, "lo" | "lo0");
-        let is_bridge = LOCAL_BRIDGES.iter().any(|prefix| name.starts_with(prefix));
-        let is_default = default == Some(name) && !is_loopback;
+        let is_default = default == Some(candidate.interface_name());
         (
+            candidate.is_host_local(default),
             !is_default,
-            is_loopback || is_bridge,
             candidate.prefix_len,
             candidate.index,
         )
     });
-    candidates
-        .into_iter()
-        .map(|candidate| candidate.ip)
-        .collect()
+    candidates.iter().map(|candidate| candidate.ip).collect()
 }
 
 /// Returns the interface of the IPv4 default route, or else of the IPv6 one. Only Linux has these files.
@@ -259,6 +280,30 @@ mod tests {
         assert_eq!(first(Some("eth0")), "192.168.100.2");
         assert_eq!(first(Some("eth1")), "10.1.0.2");
         assert_eq!(first(None), "10.1.0.2");
+    }
+
+    #[test]
+    fn a_container_bridge_is_advertised_only_without_another_routable_address() {
+        for (own, expected) in [
+            ("203.0.113.5", "203.0.113.5"),
+            ("fd00::5", "fd00::5"),
+            ("fe80::5", "172.17.0.1"),
+        ] {
+            let host = [
+                ("lo", "127.0.0.1"),
+                ("docker0", "172.17.0.1"),
+                ("eth0", own),
+            ];
+            let candidates = host.map(|(name, ip)| Candidate {
+                interface: name.to_owned(),
+                index: None,
+                ip: ip.parse().unwrap(),
+                prefix_len: 16,
+            });
+            let found = || Ok(by_preference(candidates.into(), Some("eth0")));
+            let chosen = choose(None, addr("0.0.0.0:7946"), true, found).unwrap();
+            assert_eq!(chosen.ip().to_string(), expected);
+        }
     }
 
     #[test]

@@ -14,6 +14,14 @@ pub(crate) enum Machine {
 }
 
 impl Machine {
+    /// Returns the addresses that a node may advertise, in order of preference.
+    pub(crate) fn advertisable(self) -> io::Result<Vec<IpAddr>> {
+        match self {
+            Self::System => advertise::advertisable(),
+            Self::Simulated(ip) => Ok(vec![ip]),
+        }
+    }
+
     pub(crate) fn interfaces(self) -> io::Result<Vec<IpAddr>> {
         match self {
             Self::System => advertise::interfaces(),

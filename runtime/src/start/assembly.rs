@@ -40,7 +40,7 @@ impl Addresses {
     ) -> Result<Self, BindError> {
         let explicit = options.advertise.as_ref();
         let explicit = explicit.and_then(|address| address.literal(bind_addr.port()));
-        let interfaces = || machine.interfaces();
+        let interfaces = || machine.advertisable();
         Ok(Self {
             machine,
             bind_addr,
