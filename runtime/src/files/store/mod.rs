@@ -4,12 +4,14 @@
 //! - `writer`: the queue of changes, its thread, and retries
 //! - `log`, `format`, `disk`: commits and compaction; their bytes; the file operations
 //! - `simulated`: a store on the disk of a simulated host
+//! - `location`: where the file is if the snapshot is a symbolic link
 //! - `lock`: keeping other processes out
 //! - `checkpoint`: event cursors that an application commits with its own work
 
 mod checkpoint;
 mod disk;
 mod format;
+mod location;
 mod lock;
 mod log;
 #[cfg(feature = "internal")]
@@ -109,6 +111,8 @@ impl Store {
     /// open already, returns the same one. Returns `None` if `beside` is a device such as `/dev/null`.
     /// On Unix only its owner can read a new file; on Windows it has the permissions of its directory.
     ///
+    /// If `beside` is a symbolic link, the store is beside its target, unless there is one beside the link.
+    ///
     /// A damaged file is moved to `BESIDE.store.damaged` with a warning, and the store starts empty.
     ///
     /// # Errors
@@ -121,7 +125,7 @@ impl Store {
         if fs::metadata(beside).is_ok_and(|metadata| !metadata.is_file()) {
             return Ok(None);
         }
-        let path = &with_suffix(beside, ".store");
+        let path = &location::choose(beside);
         let identity = resolve(path);
         let mut open = lock(&OPEN);
         open.retain(|shared| shared.strong_count() > 0);
@@ -132,6 +136,7 @@ impl Store {
         let subject = Subject { what: WHAT, path };
         let file = LockedFile::open(path, beside).map_err(|error| subject.error("open", error))?;
         let log = Log::open(Box::new(file)).map_err(|error| subject.error("read", error))?;
+        location::warn_if_apart(path, beside);
         if log.is_cut_short() {
             warn!(
                 "'{}' ends early, as a copy of a running store may: continuing from its last \

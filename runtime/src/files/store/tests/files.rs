@@ -157,3 +157,22 @@ fn a_store_that_is_no_regular_file_is_refused() {
     let error = Store::open(&directory.path().join("s")).unwrap_err();
     assert!(error.to_string().ends_with("it is not a regular file"));
 }
+
+#[cfg(unix)]
+#[test]
+fn a_new_store_follows_the_link_of_its_snapshot_and_an_existing_one_stays() {
+    for (exists, expected) in [(false, "real.store"), (true, "s.store")] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name| directory.path().join(name);
+        if exists {
+            let earlier = Store::open(&path("earlier")).unwrap().unwrap();
+            earlier.write(put("a", b"1"));
+            block_on(earlier.flush()).unwrap();
+            fs::copy(earlier.path(), path("s.store")).unwrap();
+        }
+        std::os::unix::fs::symlink("real", path("s")).unwrap();
+        let store = open(directory.path());
+        assert_eq!(store.path(), path(expected));
+        assert_eq!(store.load(TABLE).len(), usize::from(exists));
+    }
+}
