@@ -240,3 +240,17 @@ tests:
         eval_time: 2m
         exp_samples:
           - { labels: '{alertname="SerfNoAgents"}', value: 1 }
+
+  # A partition that relays cover is one alert, whichever agents notice it.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_health_warning{job="serf", instance="a", warning="partial-partition"}', values: 1x4 0x4 }
+      - { series: 'serf_health_warning{job="serf", instance="b", warning="partial-partition"}', values: 0x4 1x4 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="SerfPartialPartition"}', value: 1 }

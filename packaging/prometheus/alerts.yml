@@ -32,6 +32,14 @@ groups:
         annotations:
           summary: "{{ $value }} agents have lost half of their cluster or more"
           description: They are cut off, or the others have failed. Run `serf why` on one of them.
+      - alert: SerfPartialPartition
+        # An agent knows only the paths that it has used lately, so the window bridges gaps.
+        expr: count by (job) (max_over_time(serf_health_warning{warning="partial-partition"}[1m]) == 1)
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} agents reach some members only through a relay"
+          description: Serf keeps working, but other traffic between these hosts may not. Run `serf why` on one of them.
       - alert: SerfMemberFailed
         # A majority must agree, because an agent that is cut off sees all others fail.
         # It is a majority of all agents: above 1,024 members, not every live one has a series.
@@ -106,14 +114,14 @@ groups:
           summary: Agent {{ $labels.instance }} is not ready
           description: /readyz has the reason. Usually no seed is reachable.
       - alert: SerfAgentCutOff
-        expr: serf_health_reason{reason=~"alone|cannot-decrypt"} == 1
+        expr: serf_health_reason{reason=~"alone|cannot-decrypt|cut-off"} == 1
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: Agent {{ $labels.instance }} is cut off from its cluster ({{ $labels.reason }})
           description: Check its seeds, its firewall and its gossip key.
       - alert: SerfAgentDegraded
-        expr: serf_health_reason{reason!~"alone|cannot-decrypt|leaving|minority"} == 1
+        expr: serf_health_reason{reason!~"alone|cannot-decrypt|cut-off|leaving|minority"} == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -121,7 +129,7 @@ groups:
           description: /healthz has the details.
       - alert: SerfAgentNeedsAttention
         # The omitted warnings have alerts of their own.
-        expr: serf_health_warning{warning!~"even-split|handler-failed|old-key|template"} == 1
+        expr: serf_health_warning{warning!~"even-split|handler-failed|old-key|partial-partition|template"} == 1
         for: 2m
         labels: { severity: warning }
         annotations:

@@ -164,6 +164,15 @@ def firewall(cluster):
     cluster.expect("SerfMajorityLost")
 
 
+def relay(cluster: Cluster) -> None:
+    _, one, other = (cluster.add() for _ in range(3))
+    one.wait_for_status(other, "alive")
+    other.wait_for_status(one, "alive")
+    for chain, end in (("INPUT", "-s"), ("OUTPUT", "-d")):
+        run(*one.exec, "iptables", "-w", "-A", chain, end, other.ip, "-j", "DROP")
+    cluster.expect("SerfPartialPartition")
+
+
 def workload(cluster):
     agent = cluster.add(
         event_handlers=["user:deploy=exit 1", "user:slow=sleep 600", "user:slow=true"],
@@ -238,7 +247,7 @@ def main():
     rules = (PACKAGING / "prometheus/alerts.yml").read_text()
     start_prometheus(rules)
     wait_for("SerfNoAgents", lambda: query('ALERTS{alertname="SerfNoAgents"}'))
-    cases = [healthy, crashes, no_seed, wrong_key, firewall, workload, full_disk, large_state, old_key, upgrade]
+    cases = [healthy, crashes, no_seed, wrong_key, firewall, relay, workload, full_disk, large_state, old_key, upgrade]
     clusters = [Cluster(f"serf-{case.__name__}") for case in cases]
     with ThreadPoolExecutor(len(cases)) as pool:
         list(pool.map(lambda case, cluster: case(cluster), cases, clusters))

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use serf_core::Name;
+use serf_core::{Name, PeerPath, Side};
 use serf_tokio::{Stats, Stopped};
 
 use super::Agent;
@@ -62,10 +62,16 @@ impl Agent {
                 .map(Name::to_string)
                 .collect(),
         );
-        [self.minority(stats.alive), unreachable, behind]
-            .into_iter()
-            .flatten()
-            .collect()
+        [
+            self.minority(stats.alive),
+            cut_off(stats),
+            relayed(stats),
+            unreachable,
+            behind,
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
     }
 
     fn minority(&self, alive: usize) -> Option<Condition> {
@@ -121,7 +127,38 @@ impl Agent {
     }
 }
 
-/// Logs each condition when it begins, changes and ends, until the node stops.
+/// A node that hears no peer is slow to mark them as failed. Once it has, it reports that it is alone.
+fn cut_off(stats: &Stats) -> Option<Condition> {
+    (stats.reachability.side == Side::CutOff && stats.alive > 1).then(|| Condition {
+        code: "cut-off",
+        text: "no peer answers this agent, so its member list may be out of date".to_owned(),
+        degrades: true,
+        members: Vec::new(),
+    })
+}
+
+fn relayed(stats: &Stats) -> Option<Condition> {
+    let mut members = Vec::new();
+    let mut relays = BTreeSet::new();
+    for detour in &stats.reachability.detours {
+        if let PeerPath::Relay(relay) = &detour.path {
+            members.push(detour.member.to_string());
+            relays.insert(relay);
+        }
+    }
+    (!members.is_empty()).then(|| Condition {
+        code: "partial-partition",
+        text: format!(
+            "this agent cannot reach {} directly; gossip goes through {}",
+            text::list(&members),
+            text::list(&Vec::from_iter(relays))
+        ),
+        degrades: false,
+        members,
+    })
+}
+
+/// Logs each condition when it begins and ends, until the node stops.
 pub(crate) async fn watch(agent: Arc<Agent>) -> Result<(), Stopped> {
     let mut logged: Vec<Condition> = Vec::new();
     let mut polls = 0;
@@ -137,7 +174,7 @@ pub(crate) async fn watch(agent: Arc<Agent>) -> Result<(), Stopped> {
             tracing::info!(target: "agent", "The condition '{}' has ended", ended.code);
         }
         for condition in &current {
-            if !logged.iter().any(|old| old.text == condition.text) {
+            if !logged.iter().any(|old| old.code == condition.code) {
                 tracing::warn!(target: "agent", "{}", condition.message());
             }
         }

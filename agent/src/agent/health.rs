@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use serde::Serialize;
-use serf_core::{Event, Name};
+use serf_core::{Event, Name, PeerPath};
 use serf_tokio::Stats;
 use tokio::time::Instant;
 
@@ -136,11 +136,16 @@ impl Signs {
     pub(crate) fn judge(&self, stats: &Stats, leaving: bool) -> Health {
         let lost = *lock(&self.lost_events);
         let lost = is_recent(lost).then(|| "events-missed: the log has the details".to_owned());
+        // Probes that take a stream from the start are no longer reported one by one.
+        let detours = stats.reachability.detours.iter();
+        let over_streams = detours
+            .filter(|detour| detour.path == PeerPath::Stream)
+            .count();
         judge(&State {
             alive: stats.alive,
             failed: stats.failed,
             score: stats.health_score,
-            unreached: self.unreached(Instant::now()),
+            unreached: self.unreached(Instant::now()).max(over_streams),
             cannot_decrypt: stats.cannot_decrypt,
             leaving,
         })
