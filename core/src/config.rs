@@ -134,6 +134,8 @@ pub struct Config {
     /// The timeout for each phase of a stream exchange. For an outbound stream, the phases end with
     /// the connection, the first byte of the response and its last byte. For an inbound stream,
     /// they are reading and writing.
+    ///
+    /// A large message may take longer, as long as it keeps up [`Config::MIN_STREAM_RATE`].
     pub stream_timeout: Duration,
     /// How long a failed member's name stays reserved for its old address. Higher values protect a
     /// stalled member's name; lower values let a replacement join sooner. Zero releases the name as
@@ -228,6 +230,10 @@ pub struct Config {
 }
 
 impl Config {
+    /// The bytes per second at which a transfer on a stream never times out. It does once it has fallen
+    /// behind this rate by [`stream_timeout`](Self::stream_timeout), or has been silent for as long.
+    pub const MIN_STREAM_RATE: u32 = 4_000;
+
     /// Returns the defaults for a single data centre.
     #[must_use]
     pub const fn lan() -> Self {

@@ -163,7 +163,12 @@ pub(crate) enum StreamContent {
     Direct(u64),
     /// The full state for a push/pull. It is a refusal if all of the names are refused; see
     /// `Admission::unknown_names`.
-    Sync { join: bool, unknown: Box<[Name]> },
+    Sync {
+        join: bool,
+        /// Whether a backlog of events and keys may be left to repair.
+        brief: bool,
+        unknown: Box<[Name]>,
+    },
     /// The versions of the key-value state, to request newer entries.
     StateVersions,
     /// The encoded state changes that the peer lacks.

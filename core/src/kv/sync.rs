@@ -29,15 +29,15 @@ struct Section<'a> {
 }
 
 impl States {
-    /// Encodes the section. Repair brings any data that does not fit.
-    pub(crate) fn write_sync(&self, with_data: bool, members: &Members, cx: &Cx) -> Vec<u8> {
+    /// Encodes the section, with up to `budget` bytes of each kind of data. Repair brings the rest.
+    pub(crate) fn write_sync(&self, budget: usize, members: &Members, cx: &Cx) -> Vec<u8> {
         let Some(store) = &self.store else {
             return Vec::new();
         };
-        let budget = cx.params.max_stream_message / 8;
+        let budget = budget.min(cx.params.max_stream_message / 8);
         let mut states = Delta::new(budget);
         let mut cluster = Delta::new(budget);
-        if with_data {
+        if budget > 0 {
             let everything = Request::everything(Vec::new());
             self.delta(&everything, members, cx.now, &mut states);
             self.cluster_delta(&everything, &mut cluster);

@@ -219,4 +219,8 @@ pub(crate) struct SyncExtension<'a> {
     /// The encoded key-value section; empty if there is no state.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub(crate) key_values: &'a [u8],
+    /// Whether the sender leaves a backlog to repair, and asks for the same in the reply. It is a
+    /// trailing byte of 1, which versions before 0.1.5 ignore.
+    #[serde(skip)]
+    pub(crate) brief: bool,
 }

@@ -20,7 +20,7 @@ use crate::message::{
     Ack, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage, StreamMessage,
 };
 use crate::packet::{Fill, Packer, Routing};
-use crate::push_pull::write::{write_state, write_sync};
+use crate::push_pull::write::{can_repair_with, list_budget, write_state, write_sync};
 use crate::queries::respond::relayed;
 use crate::time::Instant;
 
@@ -333,11 +333,15 @@ impl Node {
                 StreamMessage::StateVersions(&versions)
             }
             StreamContent::States(list) => StreamMessage::State(list),
-            StreamContent::Sync { join, unknown } => {
+            StreamContent::Sync {
+                join,
+                brief,
+                unknown,
+            } => {
                 refusal = self.admission.as_ref().and_then(|it| it.refusal(unknown));
                 match &refusal {
                     Some(reason) => StreamMessage::Refusal(reason),
-                    None => return Some(self.write_full_state(to, *join, buf)),
+                    None => return Some(self.write_full_state(to, *join, *brief, buf)),
                 }
             }
         };
@@ -346,7 +350,13 @@ impl Node {
     }
 
     /// Writes one direction of a push/pull.
-    fn write_full_state(&mut self, to: StreamWrite, join: bool, buf: &mut Vec<u8>) -> Action {
+    fn write_full_state(
+        &mut self,
+        to: StreamWrite,
+        join: bool,
+        brief: bool,
+        buf: &mut Vec<u8>,
+    ) -> Action {
         let start = buf.len();
         let clocks = self.clock_times();
         let checksums = self.checksums();
@@ -359,8 +369,21 @@ impl Node {
         match to.wire {
             Wire::Native => {
                 let legacy_peer = to.dialled && join || members.table().legacy() > 0;
-                let key_values = self.states.write_sync(join && !to.dialled, members, cx);
-                let state = write_state(events, clocks, checksums, &key_values, legacy_peer, cx);
+                let peer = self.transport.streams.get(to.id).map(|stream| stream.peer);
+                let can_repair = |peer| can_repair_with(peer, members, events, cx);
+                let brief = brief && (!to.dialled || peer.is_some_and(can_repair));
+                let has_keys = join && !to.dialled;
+                let budget = if has_keys { list_budget(brief) } else { 0 };
+                let key_values = self.states.write_sync(budget, members, cx);
+                let state = write_state(
+                    events,
+                    clocks,
+                    checksums,
+                    &key_values,
+                    legacy_peer,
+                    brief,
+                    cx,
+                );
                 write_sync(buf, join, &state, members, cx);
             }
             Wire::Memberlist => {
@@ -368,6 +391,9 @@ impl Node {
                 write_memberlist_sync(buf, join, &state, members, cx);
             }
         }
+        self.transport
+            .streams
+            .on_sync_written(to.id, buf.len() - start, cx);
         self.transport.write_stream(to, buf, start, cx)
     }
 

@@ -22,6 +22,7 @@ use crate::message::{
 };
 use crate::probe::Acked;
 use crate::push_pull::identify;
+use crate::push_pull::write::is_brief;
 use crate::secret;
 use crate::time::Instant;
 use crate::transport::envelope::KEY_OFFER_SEQ;
@@ -531,7 +532,15 @@ impl Node {
                         None => Box::default(),
                     };
                     let join = sync.join;
-                    reply(StreamContent::Sync { join, unknown }, &mut self.cx);
+                    let brief = is_brief(&sync, wire, &self.cx);
+                    reply(
+                        StreamContent::Sync {
+                            join,
+                            brief,
+                            unknown,
+                        },
+                        &mut self.cx,
+                    );
                 })
             }
             (Role::Sync { purpose, .. }, Ok(StreamMessage::Sync(sync))) => {

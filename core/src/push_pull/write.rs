@@ -1,16 +1,17 @@
 //! Encoding a push/pull in the native wire format.
 
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::context::Cx;
 use crate::events::Events;
 use crate::member::VersionRange;
-use crate::membership::Members;
 use crate::membership::table::record::{State, sync_state};
-use crate::message::{Checksums, Clocks, SyncExtension};
+use crate::membership::{Members, same_endpoint};
+use crate::message::{Checksums, Clocks, Sync, SyncExtension};
 use crate::repair::reconcile::{Delta, Request};
-use crate::wire::native;
+use crate::wire::{Wire, native};
 
 /// An upper bound on the headers, seal and label of a push/pull.
 const FRAME_ROOM: usize = 512;
@@ -47,6 +48,38 @@ pub(crate) fn write_sync(
 /// The size limit of Serf's state in a push/pull, in bytes.
 pub(crate) const STATE_BUDGET: usize = 2 << 20;
 
+/// The size limit of each list of events or keys in a brief push/pull, in bytes.
+///
+/// After a partition many nodes redial at once. If each sent its backlog, they would fill a slow link
+/// with copies, and membership would wait behind them.
+const BRIEF_BUDGET: usize = 2_048;
+
+/// Returns the size limit of each list of events or keys.
+pub(crate) const fn list_budget(brief: bool) -> usize {
+    if brief { BRIEF_BUDGET } else { usize::MAX }
+}
+
+/// Returns `true` if repair can bring this node and the member at `peer` what a push/pull omits.
+pub(crate) fn can_repair_with(
+    peer: SocketAddr,
+    members: &Members,
+    events: &Events,
+    cx: &Cx,
+) -> bool {
+    let mut profiles = members.table().iter().map(|(_, record)| &record.profile);
+    cx.tree
+        && !cx.params.push_pull_interval.is_zero()
+        && events.buffer.has_joined()
+        && profiles.any(|profile| profile.tree && same_endpoint(profile.addr, peer))
+}
+
+/// Returns `true` if a request asks for a brief reply.
+pub(crate) fn is_brief(request: &Sync<'_>, wire: Wire, cx: &Cx) -> bool {
+    cx.tree
+        && wire == Wire::Native
+        && native::sync_extension(request.user_state).is_some_and(|extension| extension.brief)
+}
+
 /// Encodes the state for the native wire format. `legacy_peer` is false if the peer is known to
 /// support the tree.
 pub(crate) fn write_state(
@@ -55,13 +88,16 @@ pub(crate) fn write_state(
     checksums: Checksums,
     key_values: &[u8],
     legacy_peer: bool,
+    brief: bool,
     cx: &Cx,
 ) -> Vec<u8> {
     let mut state = Vec::new();
     let mut writer = if cx.tree {
         let mut recent = Request::everything(Vec::new());
         recent.since = history.buffer.floor().get();
-        let budget = STATE_BUDGET.min(cx.params.max_stream_message / 16);
+        let budget = STATE_BUDGET
+            .min(cx.params.max_stream_message / 16)
+            .min(list_budget(brief));
         let mut events = Delta::new(budget);
         let mut gossiped = Delta::new(budget);
         history
@@ -81,13 +117,14 @@ pub(crate) fn write_state(
             events: &events.list,
             gossiped: &gossiped.list,
             key_values,
+            brief,
         };
         native::StateWriter::extended(&mut state, &clocks, &extension, STATE_BUDGET)
     } else {
         native::StateWriter::new(&mut state, &clocks, STATE_BUDGET)
     };
     for event in history.buffer.iter() {
-        if !legacy_peer || !writer.push_event(&event.message()) {
+        if brief || !legacy_peer || !writer.push_event(&event.message()) {
             break;
         }
     }

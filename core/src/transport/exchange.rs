@@ -94,7 +94,15 @@ impl Transport {
             Role::Sync { purpose, wire } => {
                 let join = purpose.is_join();
                 let unknown = Box::default();
-                (wire, StreamContent::Sync { join, unknown })
+                let brief = purpose.is_redial();
+                (
+                    wire,
+                    StreamContent::Sync {
+                        join,
+                        brief,
+                        unknown,
+                    },
+                )
             }
             Role::Ping { seq, target, wire } => (wire, StreamContent::Ping(seq, target)),
             Role::Identify { target, wire, .. } => {
@@ -149,6 +157,7 @@ impl Transport {
             }
             Ok(Frame::Partial) => {
                 self.streams.hold(id, received, framing);
+                self.streams.on_received(id, bytes.len(), cx);
                 if !fits {
                     return self.fail_stream(id, StreamFailure::Busy, cx).into();
                 }

@@ -8,6 +8,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::action::{CommandId, StreamId};
+use crate::config::Config;
 use crate::context::Cx;
 use crate::context::dest::Dest;
 use crate::context::outbox::Output;
@@ -53,6 +54,7 @@ pub(crate) struct Stream {
     pub(super) received: Vec<u8>,
     /// The progress of the search for the end of a memberlist message.
     pub(super) framing: Framing,
+    opened: Instant,
     deadline: Instant,
 }
 
@@ -96,6 +98,10 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
+    pub(super) const fn is_redial(self) -> bool {
+        matches!(self, Self::Reconnect | Self::Seed)
+    }
+
     pub(super) const fn is_join(self) -> bool {
         matches!(self, Self::Join(_) | Self::Reconnect | Self::Seed)
     }
@@ -127,6 +133,7 @@ impl Streams {
                 peer,
                 received: Vec::new(),
                 framing: Framing::new(),
+                opened: cx.now,
                 deadline,
             },
         );
@@ -216,8 +223,29 @@ impl Streams {
     /// Restarts the timeout. Connecting, sending and receiving each get the full timeout, so that a
     /// slow request leaves enough time for the response.
     pub(super) fn begin_phase(&mut self, id: StreamId, cx: &mut Cx) {
+        self.set_deadline(id, cx.now + cx.params.stream_timeout, cx);
+    }
+
+    /// Extends the timeout by the time that `len` received bytes may take. No time can be saved up, so
+    /// that silence still ends a stream that began fast.
+    pub(super) fn on_received(&mut self, id: StreamId, len: usize, cx: &mut Cx) {
+        if let Some(stream) = self.get(id) {
+            let earned = stream.deadline + transfer_time(len);
+            self.set_deadline(id, earned.min(cx.now + cx.params.stream_timeout), cx);
+        }
+    }
+
+    /// Leaves time for a push/pull's request of `len` bytes. Only the peer sees its progress, and closes
+    /// the stream if that is too slow.
+    pub(crate) fn on_sync_written(&mut self, id: StreamId, len: usize, cx: &mut Cx) {
+        if let Some(stream) = self.get(id) {
+            let needed = cx.now + transfer_time(len) + cx.params.stream_timeout / 2;
+            self.set_deadline(id, stream.deadline.max(needed), cx);
+        }
+    }
+
+    fn set_deadline(&mut self, id: StreamId, deadline: Instant, cx: &mut Cx) {
         if let Some(stream) = self.open.get_mut(&id.0) {
-            let deadline = cx.now + cx.params.stream_timeout;
             self.by_deadline.remove(&(stream.deadline, id.0));
             self.by_deadline.insert((deadline, id.0));
             stream.deadline = deadline;
@@ -291,7 +319,7 @@ impl Streams {
         let limit = cx.params.stream_timeout;
         let mut inbound = self.open.iter();
         let (&id, oldest) = inbound.find(|(_, stream)| stream.role == Role::Inbound)?;
-        let silent = cx.now + limit >= oldest.deadline + SILENT.min(limit / 2);
+        let silent = cx.now >= oldest.opened + SILENT.min(limit / 2);
         silent.then_some(StreamId(id))
     }
 
@@ -316,4 +344,9 @@ impl Streams {
             && self.inbound == open().filter(|it| it.role == Role::Inbound).count()
             && self.held == open().map(|it| it.received.len()).sum::<usize>()
     }
+}
+
+/// Returns the time that `len` bytes take at the minimum rate.
+fn transfer_time(len: usize) -> Duration {
+    Duration::from_millis(len as u64 * 1_000 / u64::from(Config::MIN_STREAM_RATE))
 }

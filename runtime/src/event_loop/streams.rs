@@ -36,8 +36,8 @@ pub(crate) struct Streams<R: Runtime> {
     max_tasks: usize,
     /// Bytes that the node may write to one stream.
     max_written: usize,
-    /// The timeout of each phase of an exchange.
-    phase: Duration,
+    /// How long a socket may accept no bytes.
+    write_timeout: Duration,
 }
 
 struct Open {
@@ -59,7 +59,8 @@ impl<R: Runtime> Streams<R> {
             inputs: Box::pin(inputs),
             max_tasks: 2 * params.max_inbound_streams,
             max_written: 2 * params.max_stream_message,
-            phase: params.stream_timeout,
+            // A full socket accepts more only once much of its buffer has been sent.
+            write_timeout: 2 * params.stream_timeout,
         }
     }
 
@@ -143,17 +144,12 @@ impl<R: Runtime> Streams<R> {
     fn open(&mut self, id: StreamId, peer: Peer<R::Stream>) {
         let (writes, queue) = unbounded();
         let (abort, aborted) = bounded(1);
-        // The node times out each phase, except for writing the reply on an inbound stream.
-        let phases = match peer {
-            Peer::Dialled(_) => 3,
-            Peer::Accepted(_) => 2,
-        };
         self.tasks.spawn(Job::Exchange(Exchange {
             id,
             peer,
             queue,
             aborted,
-            lifetime: phases * self.phase,
+            write_timeout: self.write_timeout,
         }));
         let stream = Open {
             writes,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_channel::Receiver;
 use futures_lite::future::or;
-use serf_core::{Instant, StreamFailure, StreamId};
+use serf_core::{Config, Instant, StreamId};
 
 use crate::platform::io::{Listener as _, Stream, Timer as _};
 use crate::platform::runtime::{
@@ -99,6 +99,35 @@ impl<R: Runtime> Context<R> {
         or(async { Some(future.await) }, late).await
     }
 
+    async fn io_within<T>(
+        &self,
+        duration: Duration,
+        operation: impl Future<Output = io::Result<T>>,
+    ) -> io::Result<T> {
+        let result = self.within(duration, operation).await;
+        result.ok_or(io::ErrorKind::TimedOut)?
+    }
+
+    /// Writes a message, unless the peer stalls for `timeout` or reads below the minimum rate.
+    async fn write_all(
+        &self,
+        socket: &R::Stream,
+        mut rest: &[u8],
+        timeout: Duration,
+    ) -> io::Result<()> {
+        let longest = timeout + Duration::from_secs(rest.len() as u64) / Config::MIN_STREAM_RATE;
+        let writing = async {
+            while !rest.is_empty() {
+                match self.io_within(timeout, socket.write(rest)).await? {
+                    0 => return Err(io::ErrorKind::WriteZero.into()),
+                    written => rest = &rest[written..],
+                }
+            }
+            Ok(())
+        };
+        self.io_within(longest, writing).await
+    }
+
     /// Accepts connections until it is cancelled.
     async fn accept(&self, listener: &mut R::Listener) {
         loop {
@@ -120,7 +149,7 @@ impl<S: Stream> Exchange<S> {
             peer,
             queue,
             aborted,
-            lifetime,
+            write_timeout,
         } = self;
 
         let exchange = async {
@@ -132,17 +161,13 @@ impl<S: Stream> Exchange<S> {
                     socket
                 }
             };
-            copy(&socket, queue, context, id).await
+            copy(&socket, queue, context, id, write_timeout).await
         };
         let exchange = async {
-            let failure = match context.within(lifetime, exchange).await {
-                Some(Ok(())) => return,
-                Some(Err(error)) => stream_failure(&error),
-                None => StreamFailure::TimedOut,
-            };
-            context
-                .report(Input::Stream(id, Report::Failed(failure)))
-                .await;
+            if let Err(error) = exchange.await {
+                let failure = Report::Failed(stream_failure(&error));
+                context.report(Input::Stream(id, failure)).await;
+            }
         };
         or(signalled(aborted), exchange).await;
     }
@@ -154,6 +179,7 @@ async fn copy<R: Runtime>(
     queue: Receiver<Vec<u8>>,
     context: &Context<R>,
     id: StreamId,
+    write_timeout: Duration,
 ) -> io::Result<()> {
     let reading = async {
         loop {
@@ -169,15 +195,9 @@ async fn copy<R: Runtime>(
     };
     let writing = async {
         while let Ok(bytes) = queue.recv().await {
-            let mut rest = &bytes[..];
-            while !rest.is_empty() {
-                match socket.write(rest).await? {
-                    0 => return Err(io::ErrorKind::WriteZero.into()),
-                    written => rest = &rest[written..],
-                }
-            }
+            context.write_all(socket, &bytes, write_timeout).await?;
         }
-        socket.finish().await
+        context.io_within(write_timeout, socket.finish()).await
     };
     let mut writing = pin!(writing);
     // True if reading ended first.

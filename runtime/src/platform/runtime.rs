@@ -100,13 +100,13 @@ pub(crate) struct Context<R: Runtime> {
     pub(crate) inputs: Sender<Input<R::Stream>>,
 }
 
-/// The task of one stream.
+/// The task of one stream. The node times out connecting and reading, but cannot see a write stall.
 pub(crate) struct Exchange<S> {
     pub(crate) id: StreamId,
     pub(crate) peer: Peer<S>,
     pub(crate) queue: Receiver<Vec<u8>>,
     pub(crate) aborted: Receiver<()>,
-    pub(crate) lifetime: Duration,
+    pub(crate) write_timeout: Duration,
 }
 
 pub(crate) enum Peer<S> {

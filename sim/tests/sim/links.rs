@@ -183,3 +183,45 @@ fn keys_that_cannot_work_are_refused() {
         assert!(error.contains(problem), "{error}");
     }
 }
+
+#[test]
+fn sites_with_a_backlog_heal_over_a_thin_link() {
+    let scenario = "
+        lasts = '150s'
+        cluster = { nodes = 12, joined = true }
+        deployment.seeds = 0
+        config.compress_streams = false
+        fault = [
+            { at = '0s', link = { side = '0..6', bytes_per_second = 125000 } },
+            { at = '0s', for = '60s', partition.side = '0..6' },
+        ]
+        work = [
+            { every = '10ms', from = '45s', until = '50s', event = { nodes = 0, payload = 400 } },
+            { every = '10ms', from = '45s', until = '50s', event = { nodes = 11, payload = 400 } },
+        ]
+        expect.converged_within = '10s'";
+    let report = Trial::parse(scenario).expect("it is valid").run(1);
+    assert_eq!(report.failure, None);
+    assert_eq!(report.delivered_after.len(), 1_000);
+}
+
+#[test]
+fn a_join_outlasts_the_stream_timeout_while_its_request_or_its_reply_is_under_way()
+-> Result<(), Failure> {
+    for sender in [0, 1] {
+        let mut world = World::builder(3).nodes(2).unchecked().build();
+        world.add_bottleneck(Bottleneck::between([0], [1], 8_000).queue(8_000));
+        for _ in 0..400 {
+            world.user_event(sender, "job", &[7; 400]).expect("it fits");
+        }
+        world.run_for(SECOND)?;
+        let join = world.join(0, &[1]).expect("it runs");
+        let took = world.run_until(90 * SECOND, "the join ends", |world| {
+            world.outcome(0, join).is_some()
+        })?;
+        assert!(took > 20 * SECOND, "{took:?}");
+        assert_eq!(world.usage(0).streams_opened, 1);
+        assert_eq!(world.node(0).expect("it runs").alive_count(), 2);
+    }
+    Ok(())
+}

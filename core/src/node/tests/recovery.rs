@@ -165,6 +165,27 @@ fn s_49_a_trickling_response_times_out() {
     assert_eq!(joining.outcome, Some(Outcome::Join { contacted, failed }));
 }
 
+/// Sends an unfinished response at a rate for 60 seconds. Returns the second in which the join fails.
+fn fails_at(bytes_per_second: u32) -> Option<u64> {
+    let mut response = vec![];
+    let message = crate::message::StreamMessage::State(&[0; 1 << 20]);
+    crate::wire::native::write_stream_message(&mut response, &message);
+    let mut parts = response.chunks(bytes_per_second as usize).take(61);
+    let mut joining = Joining::new();
+    joining.at(0, Some(StreamInput::Opened));
+    (0..100).find(|second| {
+        joining.at(second * 1_000, parts.next().map(StreamInput::Data));
+        joining.outcome.is_some()
+    })
+}
+
+#[test]
+fn a_response_times_out_only_if_it_is_silent_or_falls_behind_the_minimum_rate() {
+    assert_eq!(fails_at(Config::MIN_STREAM_RATE), Some(70));
+    assert_eq!(fails_at(Config::MIN_STREAM_RATE * 4), Some(70));
+    assert_eq!(fails_at(Config::MIN_STREAM_RATE / 2), Some(19));
+}
+
 #[test]
 fn s_49_a_trickling_request_times_out() {
     let frame = {

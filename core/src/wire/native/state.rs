@@ -45,7 +45,10 @@ impl<'b> StateWriter<'b> {
         budget: usize,
     ) -> Self {
         append_sized(buf, usize::MAX, |out| {
-            append(out, &(kind::CLOCKS, clocks, extension))
+            append(out, &(kind::CLOCKS, clocks, extension));
+            if extension.brief {
+                append(out, &true);
+            }
         });
         let limit = buf.len().saturating_add(budget);
         Self { buf, limit }
@@ -110,6 +113,7 @@ fn read_entry(entry: &[u8]) -> Result<StateEntry<'_>, MessageError> {
 /// Returns the extension that follows the clocks in a user state, if there is one.
 pub(crate) fn sync_extension(user_state: &[u8]) -> Option<SyncExtension<'_>> {
     let (first, _) = split_sized(user_state)?;
-    let ((kind, _, extension), _) = take::<(u8, Clocks, _)>(first)?;
+    let ((kind, _, mut extension), rest) = take::<(u8, Clocks, SyncExtension<'_>)>(first)?;
+    extension.brief = rest.first() == Some(&1);
     (kind == kind::CLOCKS).then_some(extension)
 }

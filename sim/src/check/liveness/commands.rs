@@ -1,6 +1,8 @@
 //! Commands are rejected only for a reason, and those that are accepted end.
 
-use serf_core::{CommandError, Instant, Node, Status};
+use std::time::Duration;
+
+use serf_core::{CommandError, Config, Instant, Node, Status};
 
 use crate::check::{Check, Observation, Operation, Tally, Verdict, What};
 use crate::world::World;
@@ -28,6 +30,8 @@ struct Pending {
     /// Whether the node may also have joined the peers in its snapshot.
     may_rejoin: bool,
     last_command: Instant,
+    /// The bytes of its streams when it last had no command in progress.
+    streamed_before: u64,
 }
 
 /// Returns `true` if the node's state explains the error.
@@ -77,11 +81,19 @@ impl Check for Commands {
     }
 
     fn verify(&mut self, world: &World) -> Verdict {
-        for (node, pending) in self.pending.iter().enumerate() {
+        for (node, pending) in self.pending.iter_mut().enumerate() {
             let host = &world.hosts[node];
+            let streamed = host.usage.stream_bytes_sent + host.usage.stream_bytes_received;
+            if host.outcomes.len() >= pending.outcomes {
+                pending.streamed_before = streamed;
+            }
+            // A transfer may be as slow as the documented minimum.
+            let transfers =
+                Duration::from_secs(streamed - pending.streamed_before) / Config::MIN_STREAM_RATE;
             // A join may connect and exchange state in both wire formats.
-            let limit =
-                4 * host.params.stream_timeout + COMPLETION_PROBES * host.params.probe_interval;
+            let limit = 4 * host.params.stream_timeout
+                + transfers
+                + COMPLETION_PROBES * host.params.probe_interval;
             let on_time = host.is_reading() && host.cpu.is_none() && host.clock.error() == 0;
             if !on_time || world.now() <= pending.last_command.max(host.disturbed) + limit {
                 continue;
