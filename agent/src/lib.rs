@@ -1,7 +1,22 @@
 //! The serf agent and its command line.
 //!
 //! The `serf` binary is one call of [`cli::run`]. The main use as a library is the [`rpc`] client,
-//! which talks to agents of this project and to HashiCorp's.
+//! which talks to agents of this project and to HashiCorp's. With `serf agent` running on this host:
+//!
+//! ```no_run
+//! use serf_agent::rpc::Client;
+//! use serf_agent::rpc::client::ClientOptions;
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let client = Client::connect(&ClientOptions::new("127.0.0.1:7373")).await?;
+//! for member in client.members().await? {
+//!     println!("{} is {}", member.name, member.status);
+//! }
+//! # Ok(()) }
+//! ```
+//!
+//! To make a program a member itself, without an agent, use `serf-tokio`.
 //!
 //! # The source
 //!

@@ -1,8 +1,44 @@
 //! The runtime-independent parts of Serf's async API.
 //!
 //! Applications use an adapter such as `serf-tokio`, which re-exports this crate: start a node with
-//! [`Options`], control it through a [`Handle`], and subscribe to its [`Events`]. To support
-//! another runtime, see [`adapter`].
+//! [`Options`], control it through a [`Handle`], and subscribe to its [`Events`].
+//!
+//! A library that takes a [`Handle`] needs only this crate, and then runs on every runtime and in the
+//! simulators. Only the program that starts the node names a runtime:
+//!
+//! ```
+//! use serf_runtime::{Handle, Options, Stopped};
+//!
+//! /// Waits until the cluster has this many live members.
+//! async fn wait_for_members(node: &Handle, count: usize) -> Result<(), Stopped> {
+//!     let mut view = node.view().await?;
+//!     while view.alive().len() < count {
+//!         view.changed().await?;
+//!     }
+//!     Ok(())
+//! }
+//!
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # futures_lite::future::block_on(async {
+//! let alice = serf_smol::bind(Options::new("alice").bind("127.0.0.1:0")).await?;
+//! let bob = serf_smol::bind(Options::new("bob").bind("127.0.0.1:0")).await?;
+//! bob.join(&[alice.bind_addr().to_string()]).await?;
+//! wait_for_members(&alice, 2).await?;
+//! # Ok(()) })
+//! # }
+//! ```
+//!
+//! | To | Use |
+//! |---|---|
+//! | follow the members, or find the owner of a key | [`Handle::view`] |
+//! | reach all members | [`Handle::user_event`], [`Handle::query`] |
+//! | reach one member | [`Handle::send`], [`Handle::request`] |
+//! | share key-value state | [`Handle::set_state`], [`Handle::watch_state`] |
+//! | use timers and tasks that also work in a simulation | [`Handle::sleep`], [`Handle::spawn`] |
+//! | keep data beside the node's own | [`files`] |
+//! | support another runtime | [`adapter`] |
+//!
+//! `ARCHITECTURE.md` describes the folders of the source, and follows a request through them.
 
 #![forbid(unsafe_code)]
 
