@@ -3,8 +3,9 @@
 use alloc::string::String;
 use core::net::SocketAddr;
 
-use crate::limits::SizeError;
-use crate::member::{InvalidName, Name, Status, Versions};
+use crate::name::{InvalidName, Name};
+use crate::status::Status;
+use crate::versions::Versions;
 
 /// The reason why a command was rejected. A rejected command has no effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -148,4 +149,59 @@ pub enum CommandError {
     /// A cluster key was given a TTL.
     #[error("cluster keys cannot expire; use a local key")]
     ClusterKeyWithTtl,
+}
+
+/// An outgoing message exceeds a size limit. All sizes are in bytes.
+// The messages match HashiCorp Serf's, because scripts may depend on them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SizeError {
+    /// A user event's name and payload exceed the configured limit.
+    #[error("user event exceeds configured limit of {limit} bytes before encoding")]
+    UserEvent {
+        /// Their size.
+        size: usize,
+        /// The limit.
+        limit: usize,
+    },
+    /// A user event's name and payload exceed the largest configurable limit.
+    #[error("user event exceeds sane limit of {limit} bytes before encoding")]
+    InsaneUserEvent {
+        /// Their size.
+        size: usize,
+        /// The limit.
+        limit: usize,
+    },
+    /// The encoded user event exceeds the configured limit.
+    #[error("encoded user event exceeds configured limit of {limit} bytes after encoding")]
+    EncodedUserEvent {
+        /// Its size.
+        size: usize,
+        /// The limit.
+        limit: usize,
+    },
+    /// The encoded query exceeds the limit.
+    #[error("query exceeds limit of {limit} bytes")]
+    Query {
+        /// Its size.
+        size: usize,
+        /// The limit.
+        limit: usize,
+    },
+    /// The encoded response exceeds the limit.
+    #[error("response exceeds limit of {limit} bytes")]
+    Response {
+        /// Its size.
+        size: usize,
+        /// The limit.
+        limit: usize,
+    },
+    /// The payload of a direct message exceeds the limit.
+    #[error("message exceeds limit of {limit} bytes")]
+    Message {
+        /// Its size.
+        size: usize,
+        /// The limit.
+        limit: usize,
+    },
 }

@@ -3,6 +3,7 @@
 //! The limits apply to HashiCorp Serf's encoding in both wire formats, so that every member can
 //! forward every message. Senders enforce these limits; receivers have their own bounds.
 
+use crate::error::SizeError;
 use crate::message::{Filters, Message, Query, QueryResponse, Relay, SerfMessage, UserEvent};
 use crate::wire::memberlist::serf_message_len;
 
@@ -26,61 +27,6 @@ pub(crate) const RESPONSE_PACKET: usize = MAX_QUERY_RESPONSE + 512;
 
 /// The size limit of a direct message, which must fit in one journal record.
 pub(crate) const MAX_MESSAGE: usize = 8 * 1024 * 1024;
-
-/// An outgoing message exceeds a size limit. All sizes are in bytes.
-// The messages match HashiCorp Serf's, because scripts may depend on them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum SizeError {
-    /// A user event's name and payload exceed the configured limit.
-    #[error("user event exceeds configured limit of {limit} bytes before encoding")]
-    UserEvent {
-        /// Their size.
-        size: usize,
-        /// The limit.
-        limit: usize,
-    },
-    /// A user event's name and payload exceed the largest configurable limit.
-    #[error("user event exceeds sane limit of {limit} bytes before encoding")]
-    InsaneUserEvent {
-        /// Their size.
-        size: usize,
-        /// The limit.
-        limit: usize,
-    },
-    /// The encoded user event exceeds the configured limit.
-    #[error("encoded user event exceeds configured limit of {limit} bytes after encoding")]
-    EncodedUserEvent {
-        /// Its size.
-        size: usize,
-        /// The limit.
-        limit: usize,
-    },
-    /// The encoded query exceeds the limit.
-    #[error("query exceeds limit of {limit} bytes")]
-    Query {
-        /// Its size.
-        size: usize,
-        /// The limit.
-        limit: usize,
-    },
-    /// The encoded response exceeds the limit.
-    #[error("response exceeds limit of {limit} bytes")]
-    Response {
-        /// Its size.
-        size: usize,
-        /// The limit.
-        limit: usize,
-    },
-    /// The payload of a direct message exceeds the limit.
-    #[error("message exceeds limit of {limit} bytes")]
-    Message {
-        /// Its size.
-        size: usize,
-        /// The limit.
-        limit: usize,
-    },
-}
 
 /// Checks the size of an outgoing user event.
 pub(crate) fn check_user_event(event: &UserEvent<'_>, limit: usize) -> Result<(), SizeError> {

@@ -1,9 +1,8 @@
 //! A member as applications see it.
 
 mod description;
+mod encode;
 pub(crate) mod release;
-pub(crate) mod status;
-pub(crate) mod versions;
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -17,12 +16,12 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::intent::Intent;
 use crate::name::RawName;
 pub use crate::name::{InvalidName, Name};
+pub use crate::status::Status;
 use crate::tags::{FORGET_AFTER, Tags};
+pub use crate::versions::{VersionRange, Versions};
 use crate::wire::native::Announcement;
 use crate::wire::{BATCHES, EXTENSIONS, TREE, Wire, advertises, run_id, understands_native};
 use description::Description;
-pub use status::Status;
-pub use versions::{VersionRange, Versions};
 
 /// The immutable, shared data that a member advertises.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -113,19 +112,6 @@ impl fmt::Debug for Profile {
             .field("tags", &crate::tags::decode(self.meta()))
             .field("versions", &self.versions)
             .finish()
-    }
-}
-
-impl Status {
-    /// Returns the name used in command output and RPC.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Alive => "alive",
-            Self::Leaving => "leaving",
-            Self::Left => "left",
-            Self::Failed => "failed",
-        }
     }
 }
 

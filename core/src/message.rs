@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::LamportTime;
 use crate::intent::Intent;
-use crate::member::versions::{VersionRange, Versions};
 use crate::name::Name;
 pub use crate::name::RawName;
+use crate::versions::{VersionRange, Versions};
 pub(crate) use broadcast::{
     Batch, ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, Sender,
     SyncExtension, Topic, trailing,

@@ -11,8 +11,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::LamportTime;
-use crate::member::Name;
 use crate::message;
+use crate::name::Name;
 use crate::wire::native::{append_node_filter, append_tag_filter};
 
 /// Identifies a query.

@@ -1,17 +1,15 @@
 //! Tags and their encoding in a member's metadata (wire-protocol reference, section 7.11).
 
 use alloc::borrow::ToOwned;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::error::CommandError;
-use crate::member::versions::Versions;
-use crate::wire::msgpack::{Reader, append_map_len, append_text};
+use crate::versions::Versions;
+use crate::wire::tags::{MAGIC, append_tags, read_tags, text};
+pub use crate::wire::tags::{META_LIMIT, Tags};
+pub(crate) use crate::wire::tags::{find, trailer};
 use crate::wire::{Wire, Wires, append_run_id, append_spoken};
-
-/// Key-value pairs that a member announces about itself.
-pub type Tags = BTreeMap<String, String>;
 
 /// Creates tags from key-value pairs.
 ///
@@ -26,9 +24,6 @@ pub fn of<K: Into<String>, V: Into<String>>(pairs: impl IntoIterator<Item = (K, 
         .collect()
 }
 
-/// The maximum size of encoded tags, in bytes.
-pub const META_LIMIT: usize = 512;
-
 /// The tag by which a member asks to be reaped early after it has left or failed.
 ///
 /// Its value is a whole number of seconds, of which at least 10 count. It never extends a peer's
@@ -36,9 +31,6 @@ pub const META_LIMIT: usize = 512;
 /// [`tombstone_timeout`](crate::Config::tombstone_timeout). Releases before 0.1.4 and HashiCorp's agents
 /// ignore it.
 pub const FORGET_AFTER: &str = "serf:forget-after";
-
-/// First byte of metadata that holds tags; anything else is a bare role of the oldest protocol.
-const MAGIC: u8 = 0xff;
 
 /// The tag that such a role becomes.
 const ROLE: &str = "role";
@@ -60,15 +52,6 @@ fn bounded(meta: Vec<u8>) -> Result<Vec<u8>, CommandError> {
             limit: META_LIMIT,
         }),
         _ => Ok(meta),
-    }
-}
-
-/// Appends the map without the magic byte.
-pub(crate) fn append_tags(out: &mut Vec<u8>, tags: &Tags) {
-    append_map_len(out, tags.len());
-    for (key, value) in tags {
-        append_text(out, key.as_bytes());
-        append_text(out, value.as_bytes());
     }
 }
 
@@ -113,63 +96,6 @@ pub fn decode(meta: &[u8]) -> Tags {
         Some((&MAGIC, map)) => read_tags(map),
         _ => [(ROLE.to_owned(), text(meta))].into(),
     }
-}
-
-/// Returns the bytes after the tags, or none if the tags are malformed.
-pub(crate) fn trailer(meta: &[u8]) -> &[u8] {
-    let Some((&MAGIC, map)) = meta.split_first() else {
-        return &[];
-    };
-    let mut reader = Reader::new(map);
-    match after_short_tags(map) {
-        Some(rest) => rest,
-        None if reader.skip().is_ok() => reader.rest(),
-        None => &[],
-    }
-}
-
-/// The fast path for fewer than 16 tags of fewer than 32 bytes each. Returns `None` for others.
-fn after_short_tags(map: &[u8]) -> Option<&[u8]> {
-    let (&header @ 0x80..=0x8f, mut rest) = map.split_first()? else {
-        return None;
-    };
-    for _ in 0..2 * (header & 0x0f) {
-        let (&len @ 0xa0..=0xbf, text) = rest.split_first()? else {
-            return None;
-        };
-        rest = text.get(usize::from(len & 0x1f)..)?;
-    }
-    Some(rest)
-}
-
-/// Decodes the map up to the first error.
-pub(crate) fn read_tags(map: &[u8]) -> Tags {
-    let mut tags = Tags::new();
-    let mut reader = Reader::new(map);
-    // The declared length is not trusted for allocation.
-    for _ in 0..reader.map_len().unwrap_or(0) {
-        let (Ok(key), Ok(value)) = (reader.text(), reader.text()) else {
-            break;
-        };
-        tags.insert(text(key), text(value));
-    }
-    tags
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
-
-/// Returns the value of one tag in metadata, without allocating.
-pub(crate) fn find<'a>(meta: &'a [u8], wanted: &str) -> Option<&'a [u8]> {
-    let mut reader = Reader::new(meta.strip_prefix(&[MAGIC])?);
-    for _ in 0..reader.map_len().ok()? {
-        let (key, value) = (reader.text().ok()?, reader.text().ok()?);
-        if key == wanted.as_bytes() {
-            return Some(value);
-        }
-    }
-    None
 }
 
 #[cfg(test)]

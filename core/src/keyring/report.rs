@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroize as _;
 
-use crate::member::Name;
+use crate::name::Name;
 
 /// A cluster-wide keyring operation.
 #[derive(Debug, Clone, PartialEq, Eq)]

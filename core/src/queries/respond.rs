@@ -10,8 +10,9 @@ use crate::context::dest::Dest;
 use crate::context::outbox::Output;
 use crate::context::peer::Peer;
 use crate::context::query::{ReplyTo, Response};
+use crate::error::SizeError;
 use crate::limits::{
-    DEFAULT_QUERY_RESPONSE, PACKET_OVERHEAD, SizeError, check_response, relayed_response_len,
+    DEFAULT_QUERY_RESPONSE, PACKET_OVERHEAD, check_response, relayed_response_len,
 };
 use crate::membership::order::Order;
 use crate::membership::table::record::State;

@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::context::query::ReplyTo;
-use crate::limits::SizeError;
+use crate::error::SizeError;
 use crate::member::Name;
 use crate::message;
 use crate::query::{Query, QueryFlags, QueryKey};

@@ -6,12 +6,12 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::clock::LamportTime;
-use crate::member::Versions;
 use crate::message::{
     Accusation, Ack, Alive, Filters, IndirectPing, JoinIntent, LeaveIntent, Message, Nack, Ping,
     Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
 use crate::query::QueryFlags;
+use crate::versions::Versions;
 
 pub(super) const V4: &str = "10.1.2.3:7946";
 pub(super) const V6: &str = "[2001:db8::1]:443";

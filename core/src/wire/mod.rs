@@ -15,8 +15,6 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::tags;
-
 #[cfg(test)]
 mod fixtures;
 pub mod label;
@@ -24,6 +22,7 @@ pub mod memberlist;
 pub(crate) mod msgpack;
 pub mod native;
 pub mod seal;
+pub(crate) mod tags;
 
 /// A wire format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -191,7 +190,7 @@ pub(crate) fn run_id(meta: &[u8]) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tags::{META_LIMIT, Tags};
+    use crate::tags::{self, META_LIMIT, Tags};
     use alloc::vec;
 
     #[test]

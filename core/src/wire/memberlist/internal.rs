@@ -9,13 +9,13 @@ use core::net::SocketAddr;
 use super::error::MessageError;
 use super::field::{append_ip, read_ip, read_name, read_str};
 use super::serf_kind as kind;
-use crate::member::Versions;
 use crate::message::RawName;
-use crate::tags::{Tags, append_tags, read_tags};
+use crate::versions::Versions;
 use crate::wire::msgpack::{
     List, Reader, append_array_len, append_bool, append_nil, append_record, append_text,
     append_uint, record,
 };
+use crate::wire::tags::{Tags, append_tags, read_tags};
 
 /// The request of a key operation. `Debug` omits the key.
 #[derive(Clone, Copy, PartialEq, Eq)]

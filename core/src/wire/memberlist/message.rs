@@ -6,7 +6,6 @@ use super::error::MessageError;
 use super::field::{NO_NAME, Origin, append_ip, append_versions, read_name, read_versions};
 use super::kind;
 use super::serf::{append_serf_message, read_serf_message_from};
-use crate::member::Profile;
 use crate::message::{Accusation, Ack, Alive, IndirectPing, Message, Nack, Ping, SyncState};
 use crate::wire::msgpack::{
     Reader, append_bool, append_bytes, append_record, append_text, append_uint, record,
@@ -302,15 +301,4 @@ pub(super) fn append_member(out: &mut Vec<u8>, alive: &Alive<'_>, state: Option<
         b"State" if state.is_some() => append_uint(state.map_or(0, |state| state as u8)),
         b"Vsn" => append_versions(alive.versions),
     });
-}
-
-/// Builds a member's alive message from its profile.
-pub(super) fn announcement(incarnation: u32, profile: &Profile) -> Alive<'_> {
-    Alive {
-        incarnation,
-        name: (&profile.name).into(),
-        addr: profile.addr,
-        versions: profile.versions,
-        meta: profile.meta(),
-    }
 }

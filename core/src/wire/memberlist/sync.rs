@@ -6,10 +6,10 @@ use super::compress::Compressor;
 use super::error::{MessageError, StreamError};
 use super::field::{NO_NAME, Origin, read_name, read_versions};
 use super::kind;
-use super::message::{announcement, append_member, read_canonical_member};
+use super::message::{append_member, read_canonical_member};
 use crate::intent::Intent;
-use crate::member::{Profile, VersionRange};
 use crate::message::{Alive, Sync, SyncEntry, SyncState};
+use crate::versions::VersionRange;
 use crate::wire::msgpack::{Fault, List, Reader, append_bool, append_record, append_uint, record};
 
 /// The header that precedes the entries.
@@ -210,13 +210,7 @@ impl<'b> SyncWriter<'b> {
         self.push_entry(entry.state, &entry.alive)
     }
 
-    /// Like [`push`](Self::push), but takes the member's profile.
-    #[must_use = "false means that the entry is not in the message"]
-    pub fn push_profile(&mut self, state: SyncState, incarnation: u32, profile: &Profile) -> bool {
-        self.push_entry(state, &announcement(incarnation, profile))
-    }
-
-    fn push_entry(&mut self, state: SyncState, alive: &Alive<'_>) -> bool {
+    pub(crate) fn push_entry(&mut self, state: SyncState, alive: &Alive<'_>) -> bool {
         let before = self.buf.len();
         append_member(self.buf, alive, Some(state));
         let fits = self.buf.len() <= self.limit;

@@ -4,8 +4,7 @@ use alloc::vec::Vec;
 
 use super::compress::Compressor;
 use super::kind;
-use super::message::{announcement, append_message};
-use crate::member::Profile;
+use super::message::append_message;
 use crate::message::Message;
 use crate::secret;
 
@@ -60,12 +59,6 @@ impl<'b> PacketWriter<'b> {
     #[must_use = "false means that the message is not in the packet"]
     pub fn push_encoded(&mut self, message: &[u8]) -> bool {
         self.push_with(|out| out.extend_from_slice(message))
-    }
-
-    /// Like [`push`](Self::push), for a member's alive message.
-    #[must_use = "false means that the message is not in the packet"]
-    pub fn push_alive(&mut self, incarnation: u32, profile: &Profile) -> bool {
-        self.push(&Message::Alive(announcement(incarnation, profile)))
     }
 
     fn push_with(&mut self, append: impl FnOnce(&mut Vec<u8>)) -> bool {

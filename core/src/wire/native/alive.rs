@@ -11,8 +11,8 @@ use core::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use super::field::addr;
 use super::sized::{append, append_bytes, append_sized, split_sized, take, take_u32};
 use crate::intent::Intent;
-use crate::member::versions::Versions;
 use crate::message::{Alive, RawName, SyncEntry, SyncState};
+use crate::versions::Versions;
 
 /// An encoded [`Alive`] without its incarnation.
 ///

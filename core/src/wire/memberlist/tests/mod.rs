@@ -12,12 +12,12 @@ use core::time::Duration;
 
 use super::*;
 use crate::clock::LamportTime;
-use crate::member::Versions;
 use crate::message::{
     Accusation, Ack, Alive, Filters, IndirectPing, JoinIntent, LeaveIntent, Message, Nack, Ping,
     Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
 use crate::query::QueryFlags;
+use crate::versions::Versions;
 use crate::wire::fixtures::{self, addr, alive};
 
 /// An unspecified origin, so that omitted fields stay empty.

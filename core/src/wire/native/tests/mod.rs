@@ -13,12 +13,12 @@ use core::time::Duration;
 use super::packet::HEADER_LEN;
 use super::*;
 use crate::clock::LamportTime;
-use crate::member::{VersionRange, Versions};
 use crate::message::{
     Accusation, Ack, Alive, Filters, IndirectPing, JoinIntent, LeaveIntent, Message, Nack, Ping,
     Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
 use crate::query::QueryFlags;
+use crate::versions::{VersionRange, Versions};
 use crate::wire::fixtures::{self, MAPPED, V4, V6, addr, alive};
 
 fn every_message() -> Vec<Message<'static>> {
