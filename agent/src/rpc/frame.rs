@@ -9,6 +9,7 @@ use std::io;
 use bytes::{Buf, BytesMut};
 use rmp::Marker;
 use rmpv::Value;
+use serf_core::wire::MsgpackElement;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use zeroize::Zeroize as _;
 
@@ -127,13 +128,15 @@ impl Framer {
     /// Scans for the end of the current value. Returns `true` when `scanned` has reached it.
     fn scan(&mut self) -> Result<bool, Malformed> {
         loop {
-            let Some((&marker, rest)) = self.buffer[self.scanned..].split_first() else {
+            let rest = &self.buffer[self.scanned..];
+            if rest.first() == Some(&Marker::Reserved.to_u8()) {
+                return Err(Malformed::Syntax("the reserved type 0xc1".to_owned()));
+            }
+            let Some(MsgpackElement { bytes, children }) = MsgpackElement::at(rest) else {
                 return Ok(false);
             };
-            let Some(Shape { bytes, children }) = Shape::of(Marker::from_u8(marker), rest)? else {
-                return Ok(false);
-            };
-            let end = self.scanned.saturating_add(1).saturating_add(bytes);
+            let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+            let end = self.scanned.saturating_add(bytes);
             if end > self.limits.bytes {
                 return Err(Malformed::TooLarge {
                     limit: self.limits.bytes,
@@ -184,75 +187,6 @@ impl Drop for Framer {
     fn drop(&mut self) {
         self.buffer.zeroize();
     }
-}
-
-/// What follows a marker byte.
-struct Shape {
-    /// Bytes that belong to this element itself.
-    bytes: usize,
-    /// Elements nested in it.
-    children: u64,
-}
-
-impl Shape {
-    /// `None` if the length is not there yet.
-    fn of(marker: Marker, rest: &[u8]) -> Result<Option<Self>, Malformed> {
-        let plain = |bytes| Ok(Some(Self { bytes, children: 0 }));
-        let counted = |width: usize, extra: usize| {
-            Ok(number(rest, width).map(|len| Self {
-                bytes: usize::try_from(len)
-                    .unwrap_or(usize::MAX)
-                    .saturating_add(width + extra),
-                children: 0,
-            }))
-        };
-        let nested = |width: usize, per_entry: u64| {
-            Ok(number(rest, width).map(|len| Self {
-                bytes: width,
-                children: len * per_entry,
-            }))
-        };
-        match marker {
-            Marker::FixPos(_) | Marker::FixNeg(_) | Marker::Null | Marker::True | Marker::False => {
-                plain(0)
-            }
-            Marker::U8 | Marker::I8 => plain(1),
-            Marker::U16 | Marker::I16 => plain(2),
-            Marker::U32 | Marker::I32 | Marker::F32 => plain(4),
-            Marker::U64 | Marker::I64 | Marker::F64 => plain(8),
-            Marker::FixStr(len) => plain(usize::from(len)),
-            Marker::Str8 | Marker::Bin8 => counted(1, 0),
-            Marker::Str16 | Marker::Bin16 => counted(2, 0),
-            Marker::Str32 | Marker::Bin32 => counted(4, 0),
-            Marker::FixExt1 => plain(2),
-            Marker::FixExt2 => plain(3),
-            Marker::FixExt4 => plain(5),
-            Marker::FixExt8 => plain(9),
-            Marker::FixExt16 => plain(17),
-            Marker::Ext8 => counted(1, 1),
-            Marker::Ext16 => counted(2, 1),
-            Marker::Ext32 => counted(4, 1),
-            Marker::FixArray(len) => Ok(Some(Self {
-                bytes: 0,
-                children: u64::from(len),
-            })),
-            Marker::Array16 => nested(2, 1),
-            Marker::Array32 => nested(4, 1),
-            Marker::FixMap(len) => Ok(Some(Self {
-                bytes: 0,
-                children: u64::from(len) * 2,
-            })),
-            Marker::Map16 => nested(2, 2),
-            Marker::Map32 => nested(4, 2),
-            Marker::Reserved => Err(Malformed::Syntax("the reserved type 0xc1".to_owned())),
-        }
-    }
-}
-
-/// The big-endian number in the first `width` bytes.
-fn number(bytes: &[u8], width: usize) -> Option<u64> {
-    let bytes = bytes.get(..width)?;
-    Some(bytes.iter().fold(0, |n, byte| n << 8 | u64::from(*byte)))
 }
 
 /// Reads values from a connection.

@@ -24,6 +24,9 @@ pub mod native;
 pub mod seal;
 pub(crate) mod tags;
 
+#[cfg(feature = "internal")]
+pub use msgpack::MsgpackElement;
+
 /// A wire format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Wire {

@@ -16,6 +16,28 @@ pub(crate) use read::{Fault, List, Reader, Skip};
 pub(crate) use write::{Sink, append_array_len, append_bool, append_bytes, append_f64};
 pub(crate) use write::{append_map_len, append_nil, append_text, append_text_len, append_uint};
 
+/// The extent of a MessagePack scalar, or of a container's header, for the agent's RPC framing.
+#[cfg(feature = "internal")]
+#[derive(Debug, Clone, Copy)]
+pub struct MsgpackElement {
+    /// Its declared size, from its marker on and without its children.
+    pub bytes: u64,
+    /// The values that it directly contains. A map's entry counts as two.
+    pub children: u64,
+}
+
+#[cfg(feature = "internal")]
+impl MsgpackElement {
+    /// Measures the element at the start of `input`. Returns `None` until its marker and length are there.
+    #[must_use]
+    pub fn at(input: &[u8]) -> Option<Self> {
+        let mut reader = Reader::new(input);
+        let (data, children) = reader.header().ok()?;
+        let bytes = (input.len() - reader.rest().len()) as u64 + data;
+        Some(Self { bytes, children })
+    }
+}
+
 /// Reads a record that is encoded as a map, or as an array of the fields in the order given.
 ///
 /// Each field has a name and an action that reads its value. Absent fields are left unchanged,

@@ -336,6 +336,13 @@ impl Reader<'_> {
     /// Skips a scalar or a container's header, and returns the number of contained values.
     #[inline]
     fn skip_one(&mut self) -> Result<u64, Fault> {
+        let (len, contained) = self.header()?;
+        self.take(len).map(|_| contained)
+    }
+
+    /// Reads a marker and its length. Returns the bytes of data and the number of values that follow.
+    #[inline]
+    pub(super) fn header(&mut self) -> Result<(u64, u64), Fault> {
         let len = match self.marker()? {
             Marker::Null | Marker::True | Marker::False | Marker::Reserved => 0,
             Marker::FixPos(_) | Marker::FixNeg(_) => 0,
@@ -356,11 +363,11 @@ impl Reader<'_> {
             Marker::Ext8 => 1 + self.be8()?,
             Marker::Ext16 => 1 + self.be16()?,
             Marker::Ext32 => 1 + self.be32()?,
-            Marker::FixArray(len) => return Ok(len.into()),
-            Marker::Array16 => return self.be16(),
-            Marker::Array32 => return self.be32(),
-            map => return Ok(2 * self.pairs(map)?),
+            Marker::FixArray(len) => return Ok((0, len.into())),
+            Marker::Array16 => return Ok((0, self.be16()?)),
+            Marker::Array32 => return Ok((0, self.be32()?)),
+            map => return Ok((0, 2 * self.pairs(map)?)),
         };
-        self.take(len).map(|_| 0)
+        Ok((len, 0))
     }
 }
