@@ -1,5 +1,6 @@
 //! `serf-sim bench`: times and costs at several cluster sizes.
 
+mod faults;
 mod findings;
 mod lifeguard;
 mod load;
@@ -40,6 +41,8 @@ enum What {
     Repair,
     /// Time to agree, traffic, CPU time and memory of failures, partitions and churn
     Membership,
+    /// Flaps, detection and the fate of all work during network faults of many shapes
+    Faults,
 }
 
 /// Benchmarks simulated clusters of several sizes
@@ -48,10 +51,11 @@ pub(crate) struct Args {
     /// What to measure
     what: What,
     /// Cluster sizes (default: 100 and 1000; lifeguard 128, load 100, repair 1000, membership
-    /// 100, 300 and 1000). Clusters above 1,000 nodes start joined, unless `--set cluster.joined=false`
+    /// 100, 300 and 1000, faults 20 and 200). Clusters above 1,000 nodes start joined, unless
+    /// `--set cluster.joined=false`
     #[arg(long, value_delimiter = ',')]
     pub(crate) nodes: Vec<usize>,
-    /// Seeds per case (default: 20; lifeguard 3, load and membership 1, repair 5)
+    /// Seeds per case (default: 20; lifeguard 3, load, membership and faults 1, repair 5)
     #[arg(long, value_parser = bench_seeds)]
     pub(crate) seeds: Option<usize>,
     /// Override a scenario key, such as `network.loss=0.1`; not for lifeguard
@@ -80,6 +84,9 @@ pub(crate) struct Args {
     /// Cases to run besides `idle` (default: all)
     #[arg(long, value_delimiter = ',', value_parser = membership::CASES.map(|it| it.0), help_heading = "For membership")]
     cases: Vec<String>,
+    /// Shapes of fault to run, or `all` (default: eight of them)
+    #[arg(long, value_delimiter = ',', value_parser = clap::builder::PossibleValuesParser::new(faults::NAMES.into_iter().chain(["all"])), help_heading = "For faults")]
+    shapes: Vec<String>,
     #[arg(from_global)]
     max_memory: Option<u32>,
     #[command(flatten)]
@@ -107,6 +114,7 @@ impl Args {
         };
         let options = match self.what {
             What::Convergence | What::Detection | What::Partition => json!(self.beside),
+            What::Faults => json!([self.shapes, self.beside]),
             What::Lifeguard => json!(self.grid),
             What::Load | What::Repair => json!([self.beside, self.load]),
             What::Membership if self.beside.is_empty() => json!(self.cases),
@@ -204,6 +212,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         it.converged_after.as_slice()
     });
     match args.what {
+        What::Faults => faults::bench(args, gate),
         What::Convergence => times(args, gate, EVENTS, &[event]),
         What::Detection => times(args, gate, CRASH, &[first, last]),
         What::Partition => times(args, gate, PARTITION, &[healed]),

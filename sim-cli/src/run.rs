@@ -7,10 +7,12 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serf_sim::World;
 use serf_sim::check::Check;
 use serf_sim::chronicle::{Chain, Chronicle};
+use serf_sim::scenario::model::{Impact, Side};
 use serf_sim::scenario::{Report, TAIL, Trial};
 use serf_sim_report::Page;
 use serf_sim_report::beside::{Beside, caveats};
 use serf_sim_report::harm::of_run;
+use serf_sim_report::sides;
 use serf_sim_report::table::{
     TOO_FEW, columns, heading, number, optional, percentile, rank, seconds, table,
 };
@@ -106,9 +108,15 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     });
     let written = written.and(trace.map_or(Ok(()), TraceFile::finish));
     if args.json {
-        print_json(&stored::Run::of(&scenario, &report, resources));
+        print_json(&stored::Run::of(
+            &scenario,
+            &report,
+            &evidence.sides,
+            resources,
+        ));
     } else {
         summarize(&scenario, &report, took);
+        out!("{}", sides::text(&evidence.sides));
         if let Some(beside) = &beside {
             out!("\n{}", beside.table(&report));
         }
@@ -140,6 +148,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
 /// What is kept of a world, so that only one is in memory at a time.
 struct Evidence {
     chronicle: Option<Chronicle>,
+    sides: Vec<Side>,
     chain: Option<Chain>,
 }
 
@@ -147,6 +156,7 @@ impl Evidence {
     fn of(scenario: &Trial, report: &Report, mut world: World) -> Self {
         Self {
             chronicle: world.take_check(),
+            sides: Impact::sides(&world),
             chain: scenario
                 .model()
                 .explain(report, world, &mut || !interrupt::requested()),
@@ -184,6 +194,7 @@ fn write_page(
     let mut page = Page::new(name, scenario, report, evidence.chronicle.as_ref(), &repeat);
     page.chain = evidence.chain.as_ref();
     page.beside = beside;
+    page.sections.push(sides::html(&evidence.sides));
     write(path, &page.html())
 }
 

@@ -30,8 +30,9 @@ pub(crate) struct Source {
     /// Override a scenario key, such as `config.probe_interval=2s` or `fault.0.for=10s`
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) set: Vec<(String, String)>,
-    /// Add a ready fault: `lost-zone:NODES`, `rolling-restart[:NODES]` or `scale-down[:NODES]`, with
-    /// nodes such as `zone=b`, `web-*` or `last 25%`
+    /// Add a ready fault: `lost-zone:NODES`, `three-zones[:NODES:NODES]`, `bridge`, `one-peer`, or with optional
+    /// `:NODES` `rolling-restart`, `scale-down`, `one-way`, `no-udp`, `no-tcp`, `flapping` or `thin-link`. Nodes are
+    /// selections such as `zone=b`, `web-*` or `last 25%`
     #[arg(long = "fault", value_name = "KIND:NODES", value_parser = ReadyFault::parse, requires = "scenario")]
     pub(crate) faults: Vec<ReadyFault>,
 }

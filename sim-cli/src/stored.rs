@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serf_sim::scenario::model::Side;
 use serf_sim::scenario::{Report, Required, Trial};
 
 use crate::resources::Resources;
@@ -21,6 +22,9 @@ pub(crate) struct Run<'a> {
     /// Why the run was longer than `lasts`, if a fault made it so.
     #[serde(skip_serializing_if = "Option::is_none")]
     overrun: Option<String>,
+    /// The figures of each side of the network faults.
+    #[serde(skip_serializing_if = "<[Side]>::is_empty")]
+    sides: &'a [Side],
     #[serde(flatten)]
     report: &'a Report,
     #[serde(flatten)]
@@ -28,7 +32,12 @@ pub(crate) struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    pub(crate) fn of(trial: &Trial, report: &'a Report, resources: Option<Resources>) -> Self {
+    pub(crate) fn of(
+        trial: &Trial,
+        report: &'a Report,
+        sides: &'a [Side],
+        resources: Option<Resources>,
+    ) -> Self {
         let required = match report.held() {
             true => trial.required(report),
             false => Vec::new(),
@@ -39,6 +48,7 @@ impl<'a> Run<'a> {
             verdict: Verdict::of(report.failure.is_none()).label(),
             required: required.into_iter().map(pair).collect(),
             overrun: trial.overrun(),
+            sides,
             report,
             resources,
         }

@@ -15,6 +15,7 @@ pub mod harm;
 pub mod html;
 pub mod names;
 mod run;
+pub mod sides;
 pub mod table;
 
 pub use run::{Page, Samples, Variation, distributions, variations};

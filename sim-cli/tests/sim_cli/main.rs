@@ -7,6 +7,7 @@ mod command_line;
 mod explanations;
 mod explore;
 mod gate;
+mod lasting;
 mod limits;
 mod live;
 mod own_cluster;

@@ -36,6 +36,7 @@ macro_rules! describe {
 pub(crate) use describe;
 
 mod account;
+mod lasting;
 mod liveness;
 mod phase;
 mod safety;
@@ -52,6 +53,7 @@ pub use crate::world::{
 #[doc(hidden)]
 pub use crate::world::{NetworkChange as NetworkDeed, Operation as Deed};
 pub(crate) use account::{Account, Finding, Violation};
+pub(crate) use lasting::{Arrivals, Graph, Settles, WorkKind};
 pub use liveness::*;
 pub(crate) use phase::Phase;
 pub use phase::settling_time;

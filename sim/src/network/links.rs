@@ -121,6 +121,14 @@ impl Links {
         self.routes.retain(|(other, _)| *other != id);
     }
 
+    /// Returns whether each route begins at a node, and whether it ends there.
+    pub(super) fn ends_at(&self, node: usize) -> Vec<(bool, bool)> {
+        let paths = self.routes.iter().map(|(_, route)| &route.paths);
+        paths
+            .map(|paths| (paths.from.contains(node), paths.to.contains(node)))
+            .collect()
+    }
+
     pub(crate) fn are_alike(&self) -> bool {
         self.single.is_empty() && self.routes.is_empty()
     }

@@ -1,7 +1,7 @@
 //! The network between the hosts: its topology, its faults and the packets in flight.
 //!
 //! - `link`, `links`: the properties of a link, and which link connects two nodes
-//! - `cut`: partitions
+//! - `cut`, `neighbours`: partitions; the nodes that can still exchange anything
 //! - `medium`: regions, uplinks, bursts of loss and replayed datagrams
 //! - `places`, `interfaces`: latencies from network coordinates; the bandwidth of every host
 //! - `bottleneck`, `packet`: bandwidth that nodes share; the size of a packet on a link and in a buffer
@@ -19,6 +19,7 @@ mod lane;
 pub(crate) mod link;
 mod links;
 mod medium;
+mod neighbours;
 pub(crate) mod packet;
 pub(crate) mod places;
 mod segments;

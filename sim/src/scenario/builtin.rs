@@ -58,6 +58,7 @@ pub fn builtins() -> &'static [Builtin] {
 static ALL: &[Builtin] = &builtins![
     "at-rest",
     "calm",
+    "cut-off-zone",
     "dead-process",
     "flapping-link",
     "lossy-senders",

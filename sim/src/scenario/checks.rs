@@ -10,7 +10,7 @@ use crate::Builder;
 use crate::check::{
     Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Commands, Coordinates, Delivery,
     FalseFailures, Freshness, KeyValues, Lifeguard, MemberEvents, Messages, Metrics, NameVotes,
-    Queries, QueryOutcomes, Suspicions,
+    Queries, QueryOutcomes, Settles, Suspicions, Verification,
 };
 
 impl Model {
@@ -63,6 +63,9 @@ impl Model {
         if let Some(deadline) = self.expect.state_visible_within {
             builder = builder.check(Freshness::within(deadline.0));
         }
+        if let Some(time) = self.expect.settles_within {
+            builder = builder.check(Settles::within(time.0));
+        }
         let has_fault = |kind| self.faults.iter().any(|it| it.kind() == kind);
         if has_fault("wall_clock") {
             builder = builder.check(ClockSkew::default());
@@ -86,7 +89,8 @@ impl Model {
                 .check(MemberEvents::default())
                 .check(Metrics::default())
                 .check(NameVotes::default())
-                .check(Suspicions::default());
+                .check(Suspicions::default())
+                .check(Verification::default());
         }
         builder.check(Coverage::default())
     }

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Span;
+use super::impact::SideBounds;
+use super::shape::Shape;
 pub use crate::check::standard::Standard;
 
 /// Expectations in addition to the standard [checks](crate::check).
@@ -50,6 +52,13 @@ pub struct Expect {
     pub taken_for_failed: Option<u64>,
     /// The deadline for key-value writes; see [`Freshness`](crate::check::Freshness).
     pub state_visible_within: Option<Span>,
+    /// The time after which views must be stable, and all work must arrive, while a network fault lasts.
+    pub settles_within: Option<Span>,
+    /// The shape of a lasting fault that follows the recovery.
+    pub endures: Option<Shape>,
+    /// Limits on what each side of a network fault experiences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sides: Vec<SideBounds>,
     /// Whether to add the checks of counters, events and timeouts.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub audit: bool,

@@ -54,9 +54,12 @@ impl Form {
     fn at(path: &[String]) -> Option<Self> {
         let path = Vec::from_iter(path.iter().map(String::as_str));
         match path[..] {
-            ["fault" | "work" | "group" | "variant" | "member"] => Some(Self::Entries),
+            ["fault" | "work" | "group" | "variant" | "member"] | ["expect", "sides"] => {
+                Some(Self::Entries)
+            }
             ["cluster" | "config" | "network" | "expect" | "deployment" | "admission"]
             | ["hosts"]
+            | ["expect", "sides", _]
             | ["fault" | "work" | "group" | "variant" | "member", _]
             | ["member", _, "coordinate"]
             | ["variant", _, "config"]
@@ -70,6 +73,8 @@ impl Form {
             | ["group", _, "wires"]
             | ["variant", _, "config", "profile" | "wires" | "preset"]
             | ["fault", _, _, "back" | "traffic"]
+            | ["expect", "endures"]
+            | ["expect", "sides", _, "when"]
             | ["expect", "unchecked", _] => Some(Self::Word),
             _ => None,
         }

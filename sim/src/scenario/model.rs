@@ -16,11 +16,13 @@ pub use super::draw::services::FaultKind;
 pub use super::expect::Expect;
 pub use super::fault::{Fault, WallClock};
 pub use super::hardware::Hardware;
+pub use super::impact::{Figures, Impact, Latencies, Period, Side, SideBounds};
 pub use super::network::{Distances, Network};
 pub use super::preset::Preset;
 pub use super::recurrence::Recurrence;
 pub use super::roster::Roster;
 pub use super::settings::Settings;
+pub use super::shape::Shape;
 pub use super::variant::Variant;
 pub use super::wording::Wording;
 pub use super::work::Work;
@@ -142,6 +144,7 @@ impl Model {
         }
         payload::validate(self, &params)?;
         effect::validate(self)?;
+        self.validate_lasting()?;
         size::validate(self)
     }
 
@@ -192,9 +195,10 @@ impl Model {
             expect,
             roster,
         } = self;
-        // Unlike the other expectations, `recovers` adds faults and work to the run.
+        // Unlike the other expectations, these add faults and work to the run.
         let bounds = Expect {
             recovers: other.expect.recovers,
+            endures: other.expect.endures,
             ..expect.clone()
         };
         let keys = [
@@ -214,6 +218,7 @@ impl Model {
             ("work", *work != other.work),
             ("expect", bounds != other.expect),
             ("expect.recovers", expect.recovers != other.expect.recovers),
+            ("expect.endures", expect.endures != other.expect.endures),
         ];
         keys.into_iter()
             .filter_map(|(key, differs)| differs.then_some(key))

@@ -142,6 +142,9 @@ impl Model {
             };
             add(ONE_CLUSTER, &found);
         }
+        for (what, found) in self.lasting_requirements(report) {
+            add(&what, &found);
+        }
         if self.expect.recovers {
             let what = "the cluster recovers, and then handles fresh work";
             add(

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serf_core::Instant;
 
+use super::endure::Clock;
 use super::heal::heal;
 use super::model::Model;
 use super::reach::Reach;
@@ -101,7 +102,9 @@ impl Model {
         fill(&mut report, &world, joining);
         ended = ended.map_err(|last| self.first_failure(&world, &report, last));
         if ended.is_ok() && !report.stopped {
-            ended = self.judge(&world, &report);
+            ended = self
+                .judge_lasting(&world, &report)
+                .and_then(|()| self.judge(&world, &report));
         }
         report.failure = ended.err().map(Into::into);
         if let Some(wrong) = &mut report.failure {
@@ -139,6 +142,7 @@ impl Model {
         *joining = run.world.total_usage();
         run.report.began_at = run.world.now().as_nanos() as f64 / 1e9;
         self.plan(run.world, run.report.seed);
+        self.measure_impact(run.world);
 
         // Faults. They are over once uplinks have drained and leaves have ended.
         run.world.run_for(Duration::ZERO)?;
@@ -203,6 +207,9 @@ impl Model {
             let found = "a node keeps having a full table or the highest health score";
             return Err(run.world.failure("all nodes recover", found.to_owned()));
         }
+        if let Some(shape) = self.expect.endures.filter(|_| !run.report.stopped) {
+            self.endure(shape, settling + TAIL, &mut run)?;
+        }
         match run.report.stopped {
             true => Ok(()),
             false => fresh_work::run(run.world, joining_time(run.world), self.expect.audit),
@@ -226,6 +233,21 @@ struct Run<'a> {
     /// When all nodes had joined.
     start: Option<Instant>,
     total: Duration,
+}
+
+impl Clock for Run<'_> {
+    fn parts(&mut self) -> (&mut World, &mut Report) {
+        (self.world, self.report)
+    }
+
+    fn advance(&mut self, time: Duration) -> Result<bool, Failure> {
+        let end = self.passed() + time;
+        while self.passed() < end && !self.report.stopped {
+            self.step(STEP.min(end - self.passed()))?;
+            self.report_progress();
+        }
+        Ok(!self.report.stopped)
+    }
 }
 
 impl Run<'_> {

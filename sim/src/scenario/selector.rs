@@ -15,7 +15,8 @@ use super::wording::Selection;
 use super::{Invalid, Part};
 
 /// The tables that contain selections.
-const TABLES: [&str; 6] = [
+const TABLES: [&str; 7] = [
+    "expect",
     "fault",
     "work",
     "group",

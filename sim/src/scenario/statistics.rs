@@ -2,6 +2,7 @@
 //!
 //! Summaries, pages and baselines all come from this table, so none has a statistic that is not judged.
 
+use super::impact::Impact;
 use super::report::{INTERVENTIONS, Report, WRONG_AGAIN, WRONG_VIEWS, quantile};
 
 /// How a regression gate judges a statistic. Lower is always better.
@@ -125,6 +126,7 @@ const TOTALS: &[(&str, Source, Judging)] = &[
         Source::Tally,
         Judging::COUNT,
     ),
+    (Impact::FLAPS, Source::Tally, Judging::COUNT),
     ("events refused", Source::Tally, Judging::COUNT),
     (INTERVENTIONS, Source::Tally, Judging::COUNT),
     (WRONG_VIEWS, Source::Tally, Judging::COUNT),

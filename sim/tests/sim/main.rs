@@ -12,6 +12,7 @@ mod faults;
 mod gaps;
 mod host_faults;
 mod large_clusters;
+mod lasting;
 mod latency;
 mod layer;
 mod lifeguard;

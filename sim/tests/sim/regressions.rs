@@ -34,6 +34,7 @@ macro_rules! scenarios_hold {
 }
 
 scenarios_hold! {
+    an_event_waits_for_the_gossip_interval_of_its_sender: "62000668-own-gossip-interval",
     a_partition_loses_no_event_silently: "both-sides-send",
     distance_causes_no_repair: "events-across-regions",
     steady_events_cause_no_repair: "steady-events",

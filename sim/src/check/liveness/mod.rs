@@ -11,7 +11,9 @@ mod freshness;
 pub(super) mod lone_failure;
 mod query_outcomes;
 mod traffic;
+mod verification;
 mod views;
 
+pub(crate) use self::verification::Verification;
 pub use self::{backpressure::*, calm::*, commands::*, coordinates::*, delivery::*, detector::*};
 pub use self::{freshness::*, query_outcomes::*, traffic::*, views::*};

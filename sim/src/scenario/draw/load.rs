@@ -15,7 +15,10 @@ impl Model {
     #[must_use]
     pub fn draw(seed: u64, nodes: Option<usize>) -> Self {
         let mut operations = Draw::apart(seed, 17);
-        let large = operations.large_cluster().filter(|_| nodes.is_none());
+        let huge = Draw::apart(seed, 31).huge_cluster();
+        let large = huge
+            .or(operations.large_cluster())
+            .filter(|_| nodes.is_none());
         let mut scale = Draw::apart(seed, 19);
         let size = nodes.or(large).or(scale.medium_cluster());
         let mut base = Draw::apart(seed, 0);

@@ -1,6 +1,8 @@
 //! The two sides of a network fault.
 
-use super::Case;
+use rand_chacha::ChaCha8Rng;
+
+use super::{Case, Fault};
 use crate::scenario::plan::Plan;
 use crate::scenario::{Invalid, Nodes};
 
@@ -40,23 +42,39 @@ impl Sides<'_> {
 
     /// Selects the nodes of both sides. A random selection excludes the other side.
     pub(super) fn pick(&self, plan: &mut Plan<'_>) -> (Vec<usize>, Vec<usize>) {
+        self.pick_among(plan.world.len(), plan.rng)
+    }
+
+    fn pick_among(&self, count: usize, rng: &mut ChaCha8Rng) -> (Vec<usize>, Vec<usize>) {
         let side = self.side;
-        let count = plan.world.len();
         let Some(other) = self.other else {
-            let side = plan.pick(side);
+            let side = side.pick(count, rng);
             let others = (0..count).filter(|node| side.binary_search(node).is_err());
             let others = others.collect();
             return (side, others);
         };
         if side.is_all() || other.is_all() {
-            return (plan.pick(side), plan.pick(other));
+            return (side.pick(count, rng), other.pick(count, rng));
         }
         if side.is_drawn() && !other.is_drawn() {
-            let other = plan.pick(other);
-            return (side.pick_beside(&other, count, plan.rng), other);
+            let other = other.pick(count, rng);
+            return (side.pick_beside(&other, count, rng), other);
         }
-        let side = plan.pick(side);
-        let other = other.pick_beside(&side, count, plan.rng);
+        let side = side.pick(count, rng);
+        let other = other.pick_beside(&side, count, rng);
         (side, other)
+    }
+}
+
+impl Fault {
+    /// Returns the sorted nodes of each side of a network fault, given the generator that schedules it.
+    pub(in crate::scenario) fn sides(&self, count: usize, rng: &mut ChaCha8Rng) -> Vec<Vec<usize>> {
+        let (side, other) = match (&self.partition, &self.link) {
+            (Some(partition), _) => (&partition.side, partition.other.as_ref()),
+            (_, Some(links)) => (&links.side, links.other.as_ref()),
+            _ => return Vec::new(),
+        };
+        let (side, other) = Sides { side, other }.pick_among(count, rng);
+        vec![side, other]
     }
 }

@@ -76,7 +76,8 @@ impl FreshWork<'_> {
             && self.world.uses_tree(senders[0])
             && self.world.phase() == Phase::Steady;
         // Even the least gossip takes an event to some peer, sooner than the next probe would.
-        let round = self.world.params.gossip_interval + self.world.network.longest_latency();
+        let interval = self.world.hosts[senders[0]].params.gossip_interval;
+        let round = interval + self.world.network.longest_latency();
         let soon = if due == self.nodes { 2 * round } else { PAUSE };
         let total = |world: &World| world.nodes().map(|it| delivered(it.1)).sum::<u64>();
         let own = total(self.world);

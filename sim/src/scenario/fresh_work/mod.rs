@@ -7,6 +7,7 @@ mod commands;
 mod faults;
 mod main_path;
 mod network;
+mod overload;
 
 use std::time::Duration;
 
@@ -78,10 +79,12 @@ pub(super) fn run(world: &mut World, limit: Duration, is_audit: bool) -> Step {
         // One of these for each seed keeps a sweep cheap.
         let is_encrypted = work.world.hosts[work.nodes[0]].keyring.is_some();
         let is_large = work.is_uniform_and_large() && work.pick(&[true, true, false]);
+        let floods = is_audit && work.can_fill_queue() && work.pick(&[true, false, false, false]);
         match below(&mut work.rng, if is_encrypted { 19 } else { 13 }) {
             _ if is_large => work.main_path()?,
             // Without push/pull and redials, a cluster does not recover from every fault.
             _ if work.world.settling_time().is_none() => {}
+            _ if floods => work.full_queue()?,
             // Few seeds reap members this soon, so those prefer the step that needs it.
             ..4 if work.world.params.reconnect_timeout < limit => work.isolation()?,
             0 => work.backpressure()?,

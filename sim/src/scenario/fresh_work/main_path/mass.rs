@@ -6,9 +6,10 @@ use super::{HOPS, LARGE_CLUSTER, is_accused};
 use crate::scenario::fresh_work::{FreshWork, PAUSE, Step, wait};
 use crate::{Cut, World};
 
-/// The members that join together. With the second number, half of the cluster is more than a batch
-/// names accusers for.
+/// The members that join together. With the second number, half of the cluster is more than a node
+/// pings one by one. With the third, it is more than a batch names accusers for.
 const FEW_NEWCOMERS: usize = 12;
+const SOME_NEWCOMERS: usize = 64;
 const MANY_NEWCOMERS: usize = 120;
 
 /// The first candidates for the root that may all be out of reach. In an even split, that is exceeded
@@ -18,7 +19,12 @@ const LOST_ROOTS: u32 = 20;
 impl FreshWork<'_> {
     /// Joins members that no node has heard of, each through any seed.
     pub(super) fn scale_up(&mut self) -> Step {
-        let count = self.pick(&[FEW_NEWCOMERS, FEW_NEWCOMERS, FEW_NEWCOMERS, MANY_NEWCOMERS]);
+        let count = self.pick(&[
+            FEW_NEWCOMERS,
+            SOME_NEWCOMERS,
+            SOME_NEWCOMERS,
+            MANY_NEWCOMERS,
+        ]);
         if self.world.len() + count > self.world.params.max_members as usize {
             return Ok(());
         }

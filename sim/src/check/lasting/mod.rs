@@ -1,0 +1,14 @@
+//! Judges a cluster while a network fault lasts.
+//!
+//! - `graph`: which nodes can reach each other, and so what they must think of each other
+//! - `arrivals`, `writes`: follow each piece of work to the nodes that should get it
+//! - `settles`: the check
+
+mod arrivals;
+mod graph;
+mod settles;
+mod writes;
+
+pub(crate) use arrivals::{Arrivals, WorkKind};
+pub(crate) use graph::Graph;
+pub(crate) use settles::Settles;

@@ -1,0 +1,204 @@
+//! While a network fault stays as it is, views settle and work arrives.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Side};
+
+use super::arrivals::{Arrivals, Journey, WorkKind};
+use super::graph::{Graph, Relation};
+use crate::check::{Check, Observation, Tally, Verdict, What};
+use crate::world::World;
+
+/// The probe intervals within which work must arrive.
+const WORK_PROBES: u32 = 10;
+
+/// Checks a cluster whose network has had the same fault, and whose nodes have had none, for some time.
+///
+/// | Two running nodes | Required |
+/// |---|---|
+/// | [are close](Relation::Close) | They list each other as alive. |
+/// | have no path | They do not. A node without any neighbour may take longer, if it reports that it is cut off. |
+/// | any | Their status does not change. If it is alive, all work arrives within ten probe intervals. |
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Settles {
+    within: Duration,
+    /// The graph, once the time to settle is over.
+    settled: Option<Graph>,
+    arrivals: Arrivals,
+    /// The number of journeys that have been judged since the cluster settled.
+    position: usize,
+    /// A violation that a sample has found.
+    violation: Option<String>,
+    seconds: u64,
+    judged: u64,
+}
+
+impl Settles {
+    pub(crate) const NAME: &str = "the cluster works while a fault lasts";
+    pub(crate) const SECONDS: &str = "seconds judged during lasting faults";
+    pub(crate) const JUDGED: &str = "operations judged during lasting faults";
+
+    pub(crate) fn within(within: Duration) -> Self {
+        Self {
+            within,
+            ..Self::default()
+        }
+    }
+
+    /// Returns how long work may take.
+    pub(crate) fn deadline(world: &World) -> Duration {
+        WORK_PROBES * world.params.probe_interval
+    }
+
+    /// Returns `true` if the time to settle is over, so that the cluster is being judged.
+    pub(crate) fn is_judging(&self) -> bool {
+        self.settled.is_some()
+    }
+
+    /// Returns the first violation. Work is judged at its deadline, or when the fault changes.
+    pub(crate) fn violation(&self) -> Option<&str> {
+        self.violation.as_deref()
+    }
+
+    fn judge_second(&mut self, world: &World) -> Verdict {
+        if self.settled.is_none() {
+            if unchanged_since(world).is_none_or(|since| world.now() < since + self.within) {
+                return Ok(());
+            }
+            let graph = self.settled.insert(Graph::of(world));
+            judge_views(world, graph)
+                .map_err(|found| format!("after {:?}, {found}", self.within))?;
+        }
+        self.seconds += 1;
+        self.arrivals.sample(world);
+        self.judge_work(world)
+    }
+
+    fn judge_work(&mut self, world: &World) -> Verdict {
+        let deadline = Self::deadline(world);
+        while let Some(journey) = self.arrivals.journeys.get(self.position)
+            && (!journey.is_open() || journey.sent + deadline < world.now())
+        {
+            if journey.is_open() || journey.longest > deadline {
+                return Err(describe_late(journey, deadline));
+            }
+            self.position += 1;
+            self.judged += 1;
+        }
+        Ok(())
+    }
+}
+
+/// Returns when the world last changed, if the network has a fault and no running node has one.
+fn unchanged_since(world: &World) -> Option<Instant> {
+    let mut since = world.network.disturbed;
+    for host in world.hosts.iter() {
+        if host.is_up() && !host.is_healthy() {
+            return None;
+        }
+        since = since.max(host.disturbed).max(host.ended);
+    }
+    (!world.network.is_usable(&world.params)).then_some(since)
+}
+
+fn judge_views(world: &World, graph: &Graph) -> Verdict {
+    let mut judged = BTreeSet::new();
+    for (observer, node) in world.nodes() {
+        let is_excused = graph.is_alone(observer) && node.reachability().side == Side::CutOff;
+        if is_excused || !judged.insert((graph.class(observer), node.view_digest())) {
+            continue;
+        }
+        for member in 0..world.len() {
+            match (
+                graph.relation(observer, member),
+                world.lists_alive(observer, member),
+            ) {
+                (Relation::Close, false) => {
+                    bail!("node {observer} can reach node {member}, but does not list it as alive")
+                }
+                // Another node may have taken over the name and address of one that is down.
+                (Relation::Separated, true)
+                    if world.index_of(world.name(member)) == Some(member) =>
+                {
+                    bail!("node {observer} has no path to node {member}, but lists it as alive")
+                }
+                _ => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+fn judge_change(observer: usize, change: &MemberEvent, graph: &Graph) -> Verdict {
+    let status = match change.kind {
+        MemberEventKind::Join => "alive",
+        MemberEventKind::Failed if !graph.is_alone(observer) => "failed",
+        _ => return Ok(()),
+    };
+    let name = change.member.name();
+    bail!("views still change: node {observer} marks {name} as {status}")
+}
+
+fn describe_late(journey: &Journey, deadline: Duration) -> String {
+    let (work, lack) = match journey.kind {
+        WorkKind::Event => ("an event", "has not reached"),
+        WorkKind::Query => ("a query", "has not reached"),
+        WorkKind::Response => ("a query", "has no response from"),
+        WorkKind::Write => ("a write", "has not reached"),
+        WorkKind::Message => ("a direct message", "has no acknowledgement from"),
+    };
+    let Journey {
+        sender, longest, ..
+    } = journey;
+    match journey.waiting.iter().next() {
+        Some(node) => format!(
+            "after {deadline:?}, {work} of node {sender} {lack} {} of the members that it lists as alive, \
+             such as node {node}",
+            journey.waiting.len()
+        ),
+        None => format!("{work} of node {sender} took {longest:?}, expected {deadline:?} at most"),
+    }
+}
+
+impl Check for Settles {
+    describe! { Self::NAME, MEMBER_EVENTS | OTHER_EVENTS | SENT | QUERIES | OPERATIONS | STARTED }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        let Some(graph) = &self.settled else {
+            return Ok(());
+        };
+        let world = seen.world;
+        let is_change = match seen.what {
+            What::Event(Event::Member(change)) => return judge_change(seen.node, change, graph),
+            What::Network(_) | What::Started { .. } => true,
+            What::Done(_) => world.hosts[seen.node].disturbed == seen.at,
+            _ => false,
+        };
+        if is_change {
+            self.judge_work(world)?;
+            self.settled = None;
+            self.arrivals = Arrivals::default();
+            self.position = 0;
+        } else {
+            let is_due =
+                |node| graph.has_path(seen.node, node) && world.lists_alive(seen.node, node);
+            self.arrivals.observe(seen, &is_due);
+        }
+        Ok(())
+    }
+
+    fn sample(&mut self, world: &World) {
+        if self.violation.is_none() {
+            self.violation = self.judge_second(world).err();
+        }
+    }
+
+    fn verify(&mut self, _world: &World) -> Verdict {
+        self.violation.clone().map_or(Ok(()), Err)
+    }
+
+    fn tally(&self) -> Tally {
+        vec![(Self::SECONDS, self.seconds), (Self::JUDGED, self.judged)]
+    }
+}

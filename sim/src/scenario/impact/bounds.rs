@@ -1,0 +1,234 @@
+//! `[[expect.sides]]`: limits on the figures of each side of a network fault.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Figures, Impact, Period, Side};
+use crate::World;
+use crate::scenario::model::{Fault, Model};
+use crate::scenario::{Invalid, Nodes, Share, Span, is_default};
+
+/// Limits that each side must keep in one period of each network fault; see [`Figures`].
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct SideBounds {
+    /// The period.
+    #[serde(skip_serializing_if = "is_default")]
+    pub when: Period,
+    /// The nodes of each side that count; by default all.
+    pub nodes: Option<Nodes>,
+    /// The most flaps per node and minute.
+    pub flaps: Option<f64>,
+    /// The most reachable members that are marked as failed, per node.
+    pub failures: Option<f64>,
+    /// The longest time until no member without a path is listed as alive.
+    pub noticed_within: Option<Span>,
+    /// The least share of nodes that receive a query.
+    pub asked: Option<Share>,
+    /// The least share of nodes whose response arrives.
+    pub replied: Option<Share>,
+    /// The longest time until the last node has an event.
+    pub events_within: Option<Span>,
+    /// The longest time until the last node has a write.
+    pub writes_within: Option<Span>,
+    /// The longest time until a direct message is acknowledged.
+    pub messages_within: Option<Span>,
+    /// The share of events, writes and messages that must meet those times; by default all.
+    pub quantile: Option<Share>,
+}
+
+/// A limit on one figure.
+pub(in crate::scenario) struct Bound<'a> {
+    entry: &'a SideBounds,
+    /// What it requires of a side.
+    what: String,
+    limit: Limit,
+    /// Reads the figure, given the quantile for latencies.
+    figure: fn(&Figures, f64) -> Option<f64>,
+}
+
+#[derive(Clone, Copy)]
+enum Limit {
+    MostCount(f64),
+    MostTime(Span),
+    LeastShare(Share),
+}
+
+/// The side that came closest to a limit, or exceeded it the most.
+pub(in crate::scenario) struct Worst {
+    pub(in crate::scenario) is_within: bool,
+    pub(in crate::scenario) found: String,
+}
+
+impl SideBounds {
+    pub(in crate::scenario) fn bounds(&self) -> Vec<Bound<'_>> {
+        let mut bounds = Vec::new();
+        let mut add =
+            |what: &str, limit: Option<Limit>, figure: fn(&Figures, f64) -> Option<f64>| {
+                bounds.extend(limit.map(|limit| Bound {
+                    entry: self,
+                    what: format!("{what} {}", limit.describe()),
+                    limit,
+                    figure,
+                }));
+            };
+        let part = self
+            .quantile
+            .map_or(String::new(), |share| format!("{} of ", percent(share.0)));
+        add(
+            "flaps per node and minute are",
+            self.flaps.map(Limit::MostCount),
+            |side, _| Some(side.flaps),
+        );
+        add(
+            "failures of reachable members per node are",
+            self.failures.map(Limit::MostCount),
+            |side, _| Some(side.failures),
+        );
+        add(
+            "the partition is noticed",
+            self.noticed_within.map(Limit::MostTime),
+            |side, _| {
+                side.noticed
+                    .map(|_| side.noticed_after.unwrap_or(f64::INFINITY))
+            },
+        );
+        add(
+            "queries reach",
+            self.asked.map(Limit::LeastShare),
+            |side, _| side.asked,
+        );
+        add(
+            "responses come from",
+            self.replied.map(Limit::LeastShare),
+            |side, _| side.replied,
+        );
+        add(
+            &format!("{part}events arrive"),
+            self.events_within.map(Limit::MostTime),
+            |side, share| side.events.quantile(share),
+        );
+        add(
+            &format!("{part}writes arrive"),
+            self.writes_within.map(Limit::MostTime),
+            |side, share| side.writes.quantile(share),
+        );
+        add(
+            &format!("{part}messages are acknowledged"),
+            self.messages_within.map(Limit::MostTime),
+            |side, share| side.messages.quantile(share),
+        );
+        bounds
+    }
+
+    pub(in crate::scenario) fn validate(&self, key: &str, model: &Model) -> Result<(), Invalid> {
+        if !model.faults.iter().any(Fault::divides) {
+            return Err(Invalid(format!(
+                "{key} requires a `partition`, `link` or `network` fault"
+            )));
+        }
+        if self.bounds().is_empty() {
+            let accepted = "at least one of flaps, failures, noticed_within, asked, replied, \
+                            events_within, writes_within, messages_within";
+            return Err(Invalid::new(key, "without a limit", accepted));
+        }
+        for (field, count) in [("flaps", self.flaps), ("failures", self.failures)] {
+            if let Some(count) = count.filter(|count| !(0.0..f64::INFINITY).contains(count)) {
+                return Err(Invalid::new(
+                    &format!("{key}.{field}"),
+                    count,
+                    "a number from 0 up",
+                ));
+            }
+        }
+        let latency = self
+            .events_within
+            .or(self.writes_within)
+            .or(self.messages_within);
+        if self.quantile.is_some() && latency.is_none() {
+            return Err(Invalid(format!(
+                "{key}.quantile requires events_within, writes_within or messages_within"
+            )));
+        }
+        let key = format!("{key}.nodes");
+        match &self.nodes {
+            Some(nodes) if nodes.is_drawn() => {
+                Err(Invalid::new(&key, nodes, "a fixed set of nodes"))
+            }
+            Some(nodes) => nodes.validate(&key, model.cluster.nodes),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Bound<'_> {
+    /// Returns the requirement as a sentence.
+    pub(in crate::scenario) fn requirement(&self) -> String {
+        let place = match &self.entry.nodes {
+            Some(nodes) => format!("for the nodes {nodes}"),
+            None => "on each side".to_owned(),
+        };
+        format!("{} a fault, {} {place}", self.entry.when, self.what)
+    }
+
+    /// Returns the worst side in a scenario of `count` nodes, or `None` if no side has the figure.
+    pub(in crate::scenario) fn worst(&self, world: &World, count: usize) -> Option<Worst> {
+        let SideBounds {
+            when,
+            nodes,
+            quantile,
+            ..
+        } = self.entry;
+        let is_selected = |node| {
+            nodes
+                .as_ref()
+                .is_none_or(|nodes| nodes.may_include(node, count))
+        };
+        let sides = Impact::sides_among(world, &is_selected);
+        let quantile = quantile.map_or(1.0, |share| share.0);
+        let (value, Side { side, fault_at, .. }) = sides
+            .iter()
+            .filter(|side| side.when == *when)
+            .filter_map(|side| Some(((self.figure)(&side.figures, quantile)?, side)))
+            .max_by(|one, other| {
+                self.limit
+                    .excess(one.0)
+                    .total_cmp(&self.limit.excess(other.0))
+            })?;
+        let shown = self.limit.format(value);
+        Some(Worst {
+            is_within: self.limit.excess(value) <= 0.0,
+            found: format!("{shown} at worst, for {side} {when} the fault at {fault_at} s"),
+        })
+    }
+}
+
+impl Limit {
+    fn excess(self, value: f64) -> f64 {
+        match self {
+            Self::MostCount(most) => value - most,
+            Self::MostTime(most) => value - most.0.as_secs_f64(),
+            Self::LeastShare(least) => least.0 - value,
+        }
+    }
+
+    fn describe(self) -> String {
+        match self {
+            Self::MostCount(most) => format!("at most {most}"),
+            Self::MostTime(most) => format!("within {most}"),
+            Self::LeastShare(least) => format!("{} of the nodes", percent(least.0)),
+        }
+    }
+
+    fn format(self, value: f64) -> String {
+        match self {
+            Self::MostCount(_) => format!("{value:.3}"),
+            Self::MostTime(_) if value.is_infinite() => "never".to_owned(),
+            Self::MostTime(_) => format!("{value:.3} s"),
+            Self::LeastShare(_) => percent(value),
+        }
+    }
+}
+
+fn percent(share: f64) -> String {
+    format!("{} %", (share * 1e5).round() / 1e3)
+}

@@ -1,0 +1,169 @@
+//! A cluster is judged and measured while a network fault lasts.
+
+use serf_sim::scenario::model::{Impact, Period};
+use serf_sim::scenario::{Report, Trial};
+
+const SPLIT: &str = "
+    lasts = '200s'
+    cluster = { nodes = 9, joined = true }
+    fault = [{ at = '10s', for = '130s', partition.side = '0..4' }]
+    work = [
+        { every = '1s', event = {} },
+        { every = '3s', query = {} },
+        { every = '3s', state.delete = 0.2 },
+        { every = '3s', state.cluster = true },
+        { every = '1s', message = {} },
+    ]";
+
+fn run(keys: &[(&str, &str)]) -> Report {
+    Trial::parse_with(SPLIT, keys).unwrap().run(1)
+}
+
+#[track_caller]
+fn fails_with(keys: &[(&str, &str)], words: &str) {
+    let report = run(keys);
+    assert!(
+        !report.held() && report.to_string().contains(words),
+        "{report}"
+    );
+}
+
+fn link(keys: &str) -> String {
+    format!("{{ at = '10s', for = '130s', link = {{ side = '0..4', {keys} }} }}")
+}
+
+#[test]
+fn both_sides_of_a_split_or_of_a_dead_link_settle_and_work() {
+    let settles = ("expect.settles_within", "100s");
+    for report in [
+        run(&[settles]),
+        run(&[settles, ("fault.0", &link("loss = 1"))]),
+    ] {
+        assert!(report.held(), "{report}");
+        assert!(report.tally("operations judged during lasting faults") > Some(50));
+    }
+}
+
+#[test]
+fn wrong_views_changing_views_and_late_work_each_fail() {
+    let at_once = ("expect.settles_within", "1s");
+    let lossy = link("loss = 0.9999");
+    let lossy = ("fault.0", lossy.as_str());
+    fails_with(&[at_once], "but lists it as alive");
+    fails_with(
+        &[("expect.settles_within", "100s"), lossy],
+        "but does not list it as alive",
+    );
+    fails_with(&[at_once, lossy, ("work", "[]")], "views still change");
+    fails_with(
+        &[at_once, lossy, ("config.suspicion_mult", "60")],
+        "members that it lists as alive",
+    );
+}
+
+#[test]
+fn an_expectation_with_nothing_to_judge_fails() {
+    fails_with(
+        &[("expect.settles_within", "3m")],
+        "there are lasting faults",
+    );
+    fails_with(
+        &[("expect.sides.0.replied", "0.9"), ("work", "[]")],
+        "there are figures",
+    );
+}
+
+#[test]
+fn each_side_has_figures_for_each_period() {
+    let (_, world) = Trial::parse(SPLIT)
+        .unwrap()
+        .run_observed(1, Vec::new(), &mut |_| true);
+    let sides = Impact::sides(&world);
+    let periods = Vec::from_iter(sides.iter().map(|side| (side.nodes, side.figures.seconds)));
+    assert_eq!(
+        periods,
+        [
+            (4, 10.0),
+            (4, 130.0),
+            (4, 60.0),
+            (5, 10.0),
+            (5, 130.0),
+            (5, 60.0)
+        ]
+    );
+    for side in sides {
+        let figures = &side.figures;
+        assert_eq!(figures.flaps, 0.0, "{side:?}");
+        assert_eq!(
+            figures.noticed_after > Some(4.0),
+            side.when == Period::During,
+            "{side:?}"
+        );
+        if side.when == Period::During {
+            assert!(figures.replied > Some(0.9), "{side:?}");
+            for latencies in [&figures.events, &figures.writes, &figures.messages] {
+                assert_eq!(latencies.completed(), Some(1.0), "{side:?}");
+                assert!(latencies.quantile(0.5) < Some(0.1), "{side:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn each_figure_can_be_bounded() {
+    let generous = "{ nodes = 'node-1', flaps = 0, noticed_within = '100s', events_within = '1s', quantile = 0.5 }";
+    let report = run(&[("expect.sides.0", generous)]);
+    assert!(report.held(), "{report}");
+    fails_with(
+        &[("expect.sides.0.noticed_within", "2s")],
+        "the partition is noticed within 2s",
+    );
+
+    let flapping = link("loss = 0.9999, flap = { down = '40s', up = '40s' }");
+    for (key, limit, words) in [
+        ("flaps", "0", "flaps per node"),
+        ("failures", "0", "failures of reachable members"),
+        ("asked", "0.99", "queries reach 99 %"),
+        ("replied", "0.99", "responses come from 99 %"),
+        ("events_within", "5s", "events arrive"),
+        ("writes_within", "5s", "writes arrive"),
+        ("messages_within", "5s", "messages are acknowledged"),
+    ] {
+        let report = run(&[
+            ("fault.0", &flapping),
+            (&format!("expect.sides.0.{key}"), limit),
+        ]);
+        let expected = report
+            .failure
+            .map(|failure| failure.expected)
+            .unwrap_or_default();
+        assert!(expected.contains(words), "{key}: {expected}");
+    }
+}
+
+#[test]
+fn a_drawn_lasting_fault_follows_the_recovery_and_is_named_in_a_failure() {
+    let text = "lasts = '1s'\ncluster.nodes = 9\nexpect = { recovers = true, endures = 'third' }";
+    let trial = Trial::parse(text).unwrap();
+    let report = trial.run(1);
+    assert!(report.held(), "{report}");
+    assert!(report.tally("operations judged during lasting faults") >= Some(24));
+    let hasty = trial
+        .with(&[("expect.settles_within", "1s")])
+        .unwrap()
+        .run(1);
+    assert!(
+        hasty
+            .to_string()
+            .contains("during the lasting fault `third`: [{"),
+        "{hasty}"
+    );
+}
+
+#[test]
+fn some_seeds_have_over_512_nodes() {
+    let is_huge = |&seed: &u64| Trial::draw(seed, None).cluster.nodes > 512;
+    let first = (0..2_000).find(is_huge);
+    assert!(first.is_some());
+    println!("the first is {first:?}");
+}
