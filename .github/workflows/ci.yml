@@ -58,7 +58,7 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v6
-      - run: cargo test --locked -p serf-test-sim --test sim -- --ignored at_full_size
+      - run: cargo test --locked -p serf-test-sim --test sim -- --ignored at_full_size of_a_thousand
       - run: .ci/run scale
       - run: .ci/run outside
       - run: .ci/run alone
@@ -112,12 +112,12 @@ jobs:
       - name: Explore 10,000 new worlds
         run: |
           first=$((GITHUB_RUN_NUMBER * 10000))
-          cargo run --release --locked -p serf-sim-cli -- \
+          cargo run --profile checked --locked -p serf-sim-cli -- \
             explore --seeds "$first..$((first + 10000))" --shard ${{ matrix.shard }}/8 \
             --baseline sim/baseline.json
       - name: Run the regression scenarios on new seeds
         run: |
           first=$((GITHUB_RUN_NUMBER * 200))
           for file in sim/tests/regressions/*.toml; do
-            target/release/serf-sim explore "$file" --seeds "$first..$((first + 200))" --shard ${{ matrix.shard }}/8
+            target/checked/serf-sim explore "$file" --seeds "$first..$((first + 200))" --shard ${{ matrix.shard }}/8
           done
