@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serf_runtime::hosted::Hosted;
-use serf_sim::World;
+use serf_sim::{State, World};
 
 use super::Bridge;
 use crate::disk::Disk;
@@ -52,8 +52,12 @@ impl Bridge {
         let Some(Service { handle, .. }) = service else {
             return world.proceed_with_stop(node);
         };
-        handle.request_stop();
-        if Hosted::handles_stop_requests(handle) && self.executor.has_tasks(node) {
+        let is_handled = Hosted::handles_stop_requests(handle);
+        // Otherwise a paused node misses its leave, and must not find the request later.
+        if is_handled || world.state(node) != State::Paused {
+            handle.request_stop();
+        }
+        if is_handled && self.executor.has_tasks(node) {
             self.grace_ends
                 .entry(node)
                 .or_insert(world.now() + self.grace_period);

@@ -61,7 +61,7 @@ fn a_timer_of_smol_fails_the_run_although_it_never_fires() {
         or(node.stopped(), timer).await;
         Ok(())
     });
-    assert_mentions(&failure, &["of node-", "Handle::sleep"]);
+    assert_mentions(&failure, &["thread", "Handle::sleep"]);
 }
 
 #[test]
