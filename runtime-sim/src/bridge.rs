@@ -258,6 +258,8 @@ impl Bridge {
 
     /// Returns the services of the nodes that are running or paused, by node index.
     pub(crate) fn services(&mut self, world: &mut World) -> Vec<Service> {
+        // The clocks are offsets from the time of the last call, and the world may have run since.
+        self.advance(world);
         let mut services = Vec::new();
         for (&node, instance) in &mut self.instances {
             timeline::enter(Some(node), world);

@@ -101,6 +101,8 @@ impl Bridge {
         if std::mem::take(&mut instance.needs_drain) {
             return true;
         }
+        // A task of the test may read them next.
+        instance.clocks.sync(&world.process(node));
         let mut reporter = Reporter {
             process: world.process(node),
             history: &mut instance.history,
