@@ -1,4 +1,6 @@
 //! Rotations in simulated clusters. Each node has a roster, and the one that rotates asks only its own.
+//!
+//! `ROTATION_SEEDS` sets the number of runs under random faults.
 
 use std::time::Duration;
 
@@ -9,6 +11,9 @@ use serf_sim::{Cut, World};
 use super::roster::{Absence, MEMORY, Roster};
 use super::steps::{self, Cluster, MAX_KEPT};
 use crate::rpc::protocol::RotateKeyResponse;
+
+/// More than a key operation takes in these clusters.
+const QUERY_TIMEOUT_MILLIS: u64 = 7_000;
 
 struct Simulated {
     world: World,
@@ -150,6 +155,10 @@ impl Cluster for Simulated {
             self.faults = Some(rng);
         }
         let command = self.world.key_operation(self.at, &operation).unwrap();
+        // Command ids start again at a restart, so this may be the outcome of an earlier process.
+        if self.world.outcome(self.at, command).is_some() {
+            self.run(QUERY_TIMEOUT_MILLIS);
+        }
         loop {
             self.run(10);
             if let Some(Outcome::Keys(report)) = self.world.outcome(self.at, command) {
