@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serf_core::{Config, Event, Params, Status};
+use serf_core::{Config, Event, Outcome, Params, Status};
 use serf_sim::scenario::Trial;
 use serf_sim::{Bottleneck, Burst, Failure, Latency, Link, Ratio, Route, Traffic, World};
 
@@ -197,7 +197,7 @@ fn sites_with_a_backlog_heal_over_a_thin_link() {
         ]
         work = [
             { every = '10ms', from = '45s', until = '50s', event = { nodes = 0, payload = 400 } },
-            { every = '10ms', from = '45s', until = '50s', event = { nodes = 11, payload = 400 } },
+            { every = '10ms', from = '45s', until = '50s', event = { nodes = 11, payload = 401 } },
         ]
         expect.converged_within = '10s'";
     let report = Trial::parse(scenario).expect("it is valid").run(1);
@@ -209,8 +209,19 @@ fn sites_with_a_backlog_heal_over_a_thin_link() {
 fn a_join_outlasts_the_stream_timeout_while_its_request_or_its_reply_is_under_way()
 -> Result<(), Failure> {
     for sender in [0, 1] {
-        let mut world = World::builder(3).nodes(2).unchecked().build();
-        world.add_bottleneck(Bottleneck::between([0], [1], 8_000).queue(8_000));
+        // Nothing else may use the link, or the join would get less than the minimum rate.
+        let config = Config {
+            push_pull_interval: Duration::ZERO,
+            ..Config::lan()
+        };
+        let params = Params::new(config).expect("it is valid");
+        let mut world = World::builder(3)
+            .nodes(2)
+            .params(params)
+            .unchecked()
+            .build();
+        let link = Bottleneck::between([0], [1], 8_000).queue(8_000);
+        world.add_bottleneck(link.only(Traffic::Streams));
         for _ in 0..400 {
             world.user_event(sender, "job", &[7; 400]).expect("it fits");
         }
@@ -220,8 +231,12 @@ fn a_join_outlasts_the_stream_timeout_while_its_request_or_its_reply_is_under_wa
             world.outcome(0, join).is_some()
         })?;
         assert!(took > 20 * SECOND, "{took:?}");
-        assert_eq!(world.usage(0).streams_opened, 1);
-        assert_eq!(world.node(0).expect("it runs").alive_count(), 2);
+        let joined = Outcome::Join {
+            contacted: vec![world.address_of(1)],
+            failed: vec![],
+        };
+        assert_eq!(world.outcome(0, join), Some(&joined));
+        assert_eq!(world.node(0).expect("it runs").counters().syncs_started, 1);
     }
     Ok(())
 }
