@@ -236,7 +236,7 @@ fn a_join_outlasts_the_stream_timeout_while_its_request_or_its_reply_is_under_wa
             failed: vec![],
         };
         assert_eq!(world.outcome(0, join), Some(&joined));
-        assert_eq!(world.node(0).expect("it runs").counters().syncs_started, 1);
+        assert_eq!(world.node(0).expect("it runs").counters().redials, 0);
     }
     Ok(())
 }
