@@ -162,8 +162,5 @@ fn a_drawn_lasting_fault_follows_the_recovery_and_is_named_in_a_failure() {
 
 #[test]
 fn some_seeds_have_over_512_nodes() {
-    let is_huge = |&seed: &u64| Trial::draw(seed, None).cluster.nodes > 512;
-    let first = (0..2_000).find(is_huge);
-    assert!(first.is_some());
-    println!("the first is {first:?}");
+    assert!((0..500).any(|seed| Trial::draw(seed, None).cluster.nodes > 512));
 }

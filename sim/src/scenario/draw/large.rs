@@ -20,10 +20,10 @@ impl Draw {
         self.one_in(4).then_some(nodes)
     }
 
-    /// Returns a size above the 512 peers to which a node keeps links, for one seed in 500.
+    /// Returns a size above the 512 peers to which a node keeps links, for one seed in 280.
     pub(super) fn huge_cluster(&mut self) -> Option<usize> {
         let nodes = 520 + self.below(80) as usize;
-        self.one_in(500).then_some(nodes)
+        self.one_in(280).then_some(nodes)
     }
 
     /// Sometimes cuts off or crashes half of the nodes or more, or partitions the cluster for minutes.

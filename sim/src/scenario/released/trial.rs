@@ -160,7 +160,7 @@ impl Trial {
     ///
     /// It extends [`Scenario::draw`] to every kind of fault and work, admission rules and the `wan`
     /// profile, and ends with a heal step and fresh work. Unless `nodes` fixes the cluster size, a third of
-    /// the seeds have more than 32 nodes, one in a hundred has 100 to 300, and one in 500 has over 512.
+    /// the seeds have more than 32 nodes, one in a hundred has 100 to 300, and one in 280 has over 512.
     #[must_use]
     pub fn draw(seed: u64, nodes: Option<usize>) -> Self {
         Model::draw(seed, nodes).into()
