@@ -92,7 +92,8 @@ fn a_refused_file_is_rolled_back_and_a_failed_update_is_retried() {
     let a = web("a", &lb.ip.to_string());
     lb.process.wait_for("no good: ");
     wait_for_content(&tries, "\n\n");
-    assert_eq!(fs::read_to_string(&list).unwrap(), "from before\n");
+    // The new file is in place until the second check has ended.
+    wait_for_content(&list, "from before\n");
     fs::write(&fine, "").unwrap();
     lb.process.wait_for("written, but");
     let lines = lb.process.lines();
