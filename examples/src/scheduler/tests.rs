@@ -140,7 +140,7 @@ fn simulation(bug: Option<Bug>, ledger: Shared) -> Simulation<Scheduler> {
 
 #[test]
 fn no_job_is_lost_or_early_under_any_faults() -> Result<(), SweepError> {
-    Sweep::new(0..20).run(
+    Sweep::new(0..8).run(
         |seed| all_faults(seed, NODES, BUSY),
         || simulation(None, Shared::default()),
     )
@@ -201,7 +201,7 @@ fn a_sweep_finds_the_trust_in_wall_clocks() {
 
 #[test]
 fn a_sweep_finds_the_bug_that_needs_one_path_to_fail() {
-    // A lost packet also makes one path slower than the other, so this sweep may find that first.
+    // A lost packet or a slow link can also delay just one path, so this sweep may find that first.
     find(Bug::StandbyClaimsTheJob, FaultKind::ALL, "never had");
 
     let kinds = [

@@ -111,7 +111,7 @@ fn all_are_registered(seed: u64, nodes: usize, when_full: WhenFull) -> Result {
 #[test]
 fn a_sweep_of_large_clusters_finds_the_bug_and_its_seed_replays_it() -> Result {
     // Few seeds replace the coordinator. Skipping the first ones only saves time.
-    let found = sweep(8..100, |seed| {
+    let found = sweep(11..100, |seed| {
         all_are_registered(seed, 400, WhenFull::Discard)
     });
     let found = found.unwrap_err();
