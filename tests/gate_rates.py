@@ -22,14 +22,14 @@ def fault(keys: str) -> str:
     return f'fault = [{{ at = "1s", {keys} }}]'
 
 
-# The name, the nodes, the seconds, the further keys, and a setting that makes it worse.
+# The name, the nodes, the seconds, the further keys, and a setting that makes it worse by more than the tolerance.
 SCENARIOS = [
     ("idle with loss", 8, 20, "network.loss = 0.05", BUSIER),
     ("silent host", 8, 20, fault("power_off.nodes = 3"), SLOWER),
     ("brief outage", 8, 20, fault('for = "9s", power_off.nodes = 3'), SLOWER),
     ("crash among 36", 36, 8, fault("crash.nodes = 3"), "refusal_timeout=0s"),
     ("pause", 8, 15, fault('for = "5s", pause.nodes = 3'), "suspicion_mult=3"),
-    ("lost zone", 9, 45, fault('for = "30s", partition.side = "6.."'), BUSIER),
+    ("lost zone", 9, 45, fault('for = "30s", partition.side = "6.."'), "probe_interval=700ms"),
     ("rolling restart", 6, 25, fault('restart = { nodes = "1..4", down = "2s", every = "4s" }'), BUSIER),
     ("events with loss", 10, 15, f'network = {{ loss = 0.02, latency = "5ms" }}\n{EVENTS}', "gossip_burst=0"),
     ("gossiped events", 10, 15, f'config.preset = "hashicorp"\n{EVENTS}', "gossip_interval=240ms"),

@@ -250,7 +250,10 @@ fn more_missing(before: &Entry, now: &Series) -> Option<String> {
 /// mean, this test works with few seeds, with rare harms, and with baselines of the first format.
 fn longer_tail(before: &Entry, now: &Series, rule: Rule) -> Option<String> {
     let seeds = now.values.len();
-    let tests = before.thresholds().into_iter().map(|(value, then)| {
+    // Below the median, it would fail a count that merely reaches its usual value more often.
+    let mut thresholds = before.thresholds();
+    thresholds.retain(|(_, above)| *above <= before.seeds.div_ceil(2));
+    let tests = thresholds.into_iter().map(|(value, then)| {
         let limit = value + rule.allowance(value);
         let above = now.values.count_above(limit);
         (

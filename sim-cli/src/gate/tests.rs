@@ -163,3 +163,9 @@ fn a_tail_or_a_count_that_rises_in_a_few_seeds_fails() {
         counts.insert("false failures".to_owned(), 1);
     }));
 }
+
+#[test]
+fn fewer_lucky_seeds_are_no_longer_tail() {
+    let before = sweep((0..200).map(|nth| Some(if nth < 20 { 8.0 } else { 9.0 })));
+    assert!(compare(&before, &sweep([Some(9.0); 200]), "--tolerance 10%").passed());
+}
