@@ -232,7 +232,7 @@ fn a_join_outlasts_the_stream_timeout_while_its_request_or_its_reply_is_under_wa
         })?;
         assert!(took > 20 * SECOND, "{took:?}");
         let joined = Outcome::Join {
-            contacted: vec![world.address_of(1)],
+            contacted: vec![world.node(1).expect("it runs").local().addr()],
             failed: vec![],
         };
         assert_eq!(world.outcome(0, join), Some(&joined));
