@@ -141,7 +141,8 @@ impl Model {
             )),
             Finding::Untested => Err(world.failure(
                 &format!("there are {subjects}"),
-                "none could be judged, so the expectation is undecided: it needs healthy, connected nodes".to_owned(),
+                "none could be judged, so the expectation is undecided: it needs healthy, connected \
+                     nodes, and a deadline before the end of the run".to_owned(),
             )),
         })
     }

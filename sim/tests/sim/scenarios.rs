@@ -71,7 +71,7 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
         ("s27-replay", "fault.0.join.replay=false", NO_CATCH_UP),
         // A plausible time, so the forgery is accepted.
         ("s29-poisoned-clocks", "fault.0.poison.time=1000", DELIVERY),
-        ("s31-rotation-in-a-partition", "fault.3.keys.ring=['old']", "undisturbed nodes agree"),
+        ("s31-rotation-in-a-partition", "fault.3.keys.ring=['old']", VIEWS),
         ("s31-rotation-with-a-node-down", "fault.4.keys.ring=['old']", VIEWS),
         ("s32-wrong-key", "fault.1.keys.ring=['wrong']", VIEWS),
         ("s32-wrong-key", "group.1.keys=['right']", VIEWS),

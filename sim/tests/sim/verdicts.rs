@@ -283,3 +283,17 @@ fn a_deadline_holds_across_a_partial_partition() {
     assert_eq!(verdict(&run("{ side = 1 }")), Verdict::Met);
     assert_eq!(verdict(&run("{ side = 1, other = 0 }")), Verdict::Violated);
 }
+
+#[test]
+fn equal_events_on_both_sides_of_a_partition_are_not_taken_for_one() {
+    let text = "lasts = '20s'\ncluster = { nodes = 4, joined = true }\nfault = [{ partition.side = '0..2' }]
+        work = [
+            { from = '1s', until = '6s', every = '1s', event.nodes = 0 },
+            { from = '1s', until = '6s', every = '1s', event.nodes = 3 },
+        ]";
+    let report = Trial::parse(text).unwrap().run(1);
+    assert_eq!(
+        report.tally("events that did not reach everybody"),
+        Some(10)
+    );
+}

@@ -46,7 +46,7 @@ impl Freshness {
         }
     }
 
-    /// Returns the writes of a run that has ended, including those before their deadline.
+    /// Returns the writes of a run that has ended. One before its deadline is open unless it is visible.
     pub(crate) fn account(&self, world: &World) -> Account {
         let mut account = Account {
             met: self.judged,
@@ -56,9 +56,8 @@ impl Freshness {
         while let Some(at) = rest.pending.front().map(|write| write.at) {
             let simultaneous = rest.pending.partition_point(|write| write.at == at);
             for write in rest.pending.range(..simultaneous) {
-                match rest.judge(write, world) {
-                    Ok(judged) => account.met += u64::from(judged),
-                    Err(found) => account.add_unmet(at + self.deadline, world.now(), found, None),
+                if let Err(found) = rest.judge(write, world) {
+                    account.add_unmet(at + self.deadline, world.now(), found, None);
                 }
             }
             rest.pending.drain(..simultaneous);

@@ -124,11 +124,16 @@ impl Ledger {
     pub(crate) fn deliver(&mut self, seen: &Observation<'_>, event: &UserEvent) -> Receipt {
         let node = seen.node;
         let hash = identity(event.ltime, &event.name, &event.payload);
-        // Among equal events, credit one that the node has not delivered yet.
+        // Among equal events, credit one that the node has not delivered yet, and then that of its sender.
         let best = self.matching(event.ltime, hash).min_by_key(|&id| {
             let sent = &self.events[id];
             let world = seen.world;
-            (sent.delivered.contains(node), !sent.awaits(world, node))
+            let is_foreign = sent.ambiguous && event.from.as_ref() != Some(world.name(sent.sender));
+            (
+                sent.delivered.contains(node),
+                !sent.awaits(world, node),
+                is_foreign,
+            )
         });
         let Some(id) = best else {
             return Receipt::NeverSent;
