@@ -64,6 +64,8 @@ pub(crate) enum PathBody<'a> {
     Datagram(#[serde(serialize_with = "crate::wire::native::field::bytes")] &'a [u8]),
     /// A piece of a datagram that does not fit into another one.
     Fragment(Fragment<'a>),
+    /// A challenge for which each leg that datagrams do not pass is tried over a stream.
+    LastChallenge,
 }
 
 impl<'a> PathMessage<'a> {

@@ -67,7 +67,7 @@ impl Paths {
         };
         let addr = record.profile.addr;
         let received = match (message.body, route) {
-            (PathBody::Challenge, _) => {
+            (PathBody::Challenge | PathBody::LastChallenge, _) => {
                 self.send(peer, route, PathBody::Response, members, cx);
                 if route == Route::Direct && self.routes.take_early_test(addr, cx) {
                     self.challenge(peer, route, members, cx);

@@ -17,6 +17,7 @@ use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::order::Order;
 use crate::membership::table::record::State;
+use crate::message::PathBody;
 use crate::time::Instant;
 
 /// The rounds of a search. Each waits twice as long as the one before.
@@ -212,6 +213,10 @@ impl Paths {
     }
 
     fn try_relays(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
+        if search.round == ROUNDS - 1 && self.has_detours() {
+            // The best relays get a second try, now with streams.
+            search.tried.clear();
+        }
         let before = search.tried.len();
         let wanted = before + usize::from(cx.params.indirect_checks);
         for relay in self
@@ -241,15 +246,21 @@ impl Paths {
     /// Challenges the peer through a member, unless that has been tried or cannot relay.
     fn try_relay(&self, relay: Slot, search: &mut Search, members: &Members, cx: &mut Cx) {
         let is_untried = search.tried.len() < MAX_TRIED && !search.tried.contains(&relay);
+        let is_last = search.round >= ROUNDS - 1;
         let is_third = relay != cx.me && relay != search.peer;
         let can_relay = members.get(relay).is_some_and(|record| {
             record.state().is_live()
-                && !self.is_relayed(record.profile.addr)
+                && (is_last || !self.is_relayed(record.profile.addr))
                 && may_support_paths(&record.profile, cx)
         });
         if is_untried && is_third && can_relay {
             search.tried.push(relay);
-            self.challenge(search.peer, Route::Relay(relay), members, cx);
+            let body = if is_last {
+                PathBody::LastChallenge
+            } else {
+                PathBody::Challenge
+            };
+            self.send(search.peer, Route::Relay(relay), body, members, cx);
         }
     }
 

@@ -130,14 +130,12 @@ impl Paths {
         members: &Members,
         cx: &mut Cx,
     ) {
-        queue(
-            to,
-            self.routes.get(to.addr) == Route::Stream,
-            leg,
-            body,
-            members,
-            cx,
-        );
+        let over_stream = match self.routes.get(to.addr) {
+            Route::Direct => false,
+            Route::Relay(_) => body == PathBody::LastChallenge && cx.params.stream_ping,
+            Route::Stream => true,
+        };
+        queue(to, over_stream, leg, body, members, cx);
     }
 }
 

@@ -124,6 +124,21 @@ fn all_work_crosses_over_streams_where_datagrams_are_dropped() {
 }
 
 #[test]
+fn a_relay_is_found_that_only_a_stream_reaches() {
+    // Datagrams pass along the chain 0, 1, 2, 3, and streams also between 0 and 2.
+    let mut cluster = encrypted(4);
+    cluster.passes_tunnels = true;
+    cluster.deaf.extend([(0, 2), (2, 0)]);
+    cluster.sever(0..1, 3..4);
+    cluster.run(10 * SECOND);
+    assert_eq!(path(&cluster, 0, 2), PeerPath::Relay(name(1)));
+    cluster.sever(1..2, 3..4);
+    cluster.run(20 * SECOND);
+    assert_works(&mut cluster, 3);
+    assert_eq!(path(&cluster, 0, 3), PeerPath::Relay(name(2)));
+}
+
+#[test]
 fn work_that_is_sent_before_a_cut_is_noticed_arrives_too() {
     let mut cluster = encrypted(5);
     cluster.sever(0..1, 1..2);
