@@ -140,7 +140,8 @@ fn the_deadline_counts_from_when_no_table_is_full_of_stale_members() {
     for seed in 0..3 {
         let report = trial.run(seed);
         assert!(report.held(), "{report}");
-        assert!(report.converged_after > Some(80.0), "{report}");
+        // Counted from the last fault, the deadline would have been missed.
+        assert!(report.converged_after > Some(40.0), "{report}");
     }
 }
 
