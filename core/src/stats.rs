@@ -245,7 +245,7 @@ counters! {
     detoured_datagrams,
     /// Datagrams relayed for peers that do not reach each other.
     forwarded_datagrams,
-    /// Datagrams that were not relayed because of a limit.
+    /// Datagrams that were not relayed or tunnelled because of a limit.
     refused_forwards,
     /// Pings sent to find out whether this node is cut off or in a minority.
     census_pings,

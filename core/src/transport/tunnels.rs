@@ -1,7 +1,8 @@
-//! Streams that carry datagrams in both directions, for peers that UDP does not reach.
+//! Streams that carry datagrams to peers that UDP does not reach.
 //!
 //! The dialler sends one ordinary frame that names both ends. After that, each datagram is written with a
-//! length of two bytes, and keeps its own label and encryption. The acceptor begins with an empty one.
+//! length of two bytes, and keeps its own label and encryption. The acceptor sends only an empty one, to accept.
+//! It answers on a tunnel of its own, so a member stays alive only if its advertised address can be reached.
 //!
 //! A tunnel may lose datagrams like any other path. It is closed after `stream_timeout` and dialled again on
 //! demand, so that a driver can bound it like every other stream.
@@ -40,6 +41,7 @@ pub(super) type Tunnels = BTreeMap<StreamId, Tunnel>;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Tunnel {
     peer: Arc<Profile>,
+    is_dialled: bool,
     /// The index of the key for the first frame.
     key: u8,
     /// What to write once the peer has accepted; `None` after that.
@@ -55,13 +57,13 @@ impl Tunnel {
     fn is_writable(&self, cx: &Cx) -> bool {
         let has_time = cx.now + cx.params.stream_timeout / 4 < self.deadline;
         let has_room = self.written < MAX_WRITTEN.min(cx.params.max_stream_message);
-        self.waiting.is_some() || has_time && has_room
+        self.is_dialled && (self.waiting.is_some() || has_time && has_room)
     }
 
     fn write(&mut self, id: StreamId, bytes: Vec<u8>, cx: &mut Cx) {
         match &mut self.waiting {
             Some(waiting) if waiting.len() < MAX_WAITING => waiting.extend(bytes),
-            Some(_) => {}
+            Some(_) => cx.counters.refused_forwards += 1,
             None => {
                 self.written += bytes.len();
                 cx.push(Output::WriteTunnel { id, bytes });
@@ -141,6 +143,7 @@ impl Transport {
         }
         let tunnel = Tunnel {
             peer: Arc::clone(peer),
+            is_dialled: waiting.is_some(),
             key: self.envelope.key_for(peer.addr),
             waiting,
             received: Vec::new(),
