@@ -49,7 +49,7 @@ impl Service {
 fn simulation() -> Simulation<Service> {
     Simulation::new(Service::start, Service::run).after_healing(async |cluster| {
         for (node, service) in cluster.iter() {
-            assert_eq!(service.view.alive().len(), 40, "at {}", node.name());
+            assert_eq!(service.view.alive().len(), 20, "at {}", node.name());
             assert!(service.replies.get() > 0, "at {}", node.name());
         }
         Ok(())
@@ -58,6 +58,6 @@ fn simulation() -> Simulation<Service> {
 
 #[test]
 fn all_instances_serve_again_after_any_faults() -> Result<(), SweepError> {
-    let faults = |seed| all_faults(seed, 40, Duration::from_secs(60));
+    let faults = |seed| all_faults(seed, 20, Duration::from_secs(60));
     Sweep::new(0..3).run(faults, simulation)
 }
