@@ -135,7 +135,7 @@ async fn watch_cluster_keys(agent: &Agent) -> Result<(), Stopped> {
                     tracing::info!(target: "agent", "Audit: member {writer} has set the cluster key {key:?}");
                 }
                 None => {
-                    tracing::info!(target: "agent", "Audit: the cluster key {key:?} was deleted or has expired");
+                    tracing::info!(target: "agent", "Audit: the cluster key {key:?} was deleted");
                 }
             }
             // A join can bring thousands of keys, and this thread answers probes.

@@ -69,6 +69,8 @@ pub(super) struct Loaded {
     document: Document,
     /// The configuration that the agent started with.
     started: Document,
+    /// The configured keys that it started with.
+    started_keys: Option<Keyring>,
 }
 
 impl Loaded {
@@ -125,9 +127,14 @@ impl Loaded {
             applied.push("tags".to_owned());
         }
         let has_new_keys = !new.document.extensions.encrypt_key_file.is_empty()
-            && new.settings.keyring != self.settings.keyring;
+            && new.settings.keyring != self.started_keys;
         let started = std::mem::take(&mut self.started);
-        *self = Self { started, ..new };
+        let started_keys = self.started_keys.take();
+        *self = Self {
+            started,
+            started_keys,
+            ..new
+        };
         let later = self.pending_keys();
         let mut told = Vec::new();
         if !applied.is_empty() {
@@ -193,6 +200,7 @@ impl Source {
             settings.warnings.extend_from_slice(&policy.warnings);
         }
         Ok(Loaded {
+            started_keys: settings.keyring.clone(),
             signing,
             secrets,
             settings,
