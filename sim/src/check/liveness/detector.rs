@@ -141,7 +141,7 @@ const NACK_SINCE: u8 = 4;
 
 /// Checks Lifeguard's local health score and its confirmations.
 ///
-/// - A node that receives no datagram during a failed probe raises its score.
+/// - A node that receives nothing during a failed probe raises its score.
 /// - If one node of a [steady](super::Calm) world stops, no other node raises its score, because
 ///   all nacks arrive. Other nodes confirm the suspicion before its maximum timeout.
 #[derive(Debug, Clone, Default)]
@@ -157,7 +157,7 @@ struct Prober {
     score: u8,
     probes: u64,
     failed_probes: u64,
-    /// The datagrams that it had received when its current probe began.
+    /// The bytes that it had received when its current probe began.
     received_before_probe: u64,
 }
 
@@ -165,20 +165,22 @@ impl Lifeguard {
     fn on_wait(&mut self, world: &World, index: usize, node: &Node) -> Verdict {
         let counters = node.counters();
         let score = node.health_score();
+        // Nacks can also arrive over a stream.
+        let received = counters.datagram_bytes_received + counters.stream_bytes_received;
         let prober = self.probers.entry(index).or_default();
         let before = *prober;
         prober.score = score;
         prober.probes = counters.probes;
         prober.failed_probes = counters.failed_probes;
         if counters.probes != before.probes {
-            prober.received_before_probe = counters.datagrams_received;
+            prober.received_before_probe = received;
         }
         if score > before.score && self.lone.applies(world) && nacks_arrive(world, node) {
             bail!("node {index} raised its health score although only one node failed");
         }
         // A probe of a name that is claimed from a second address blames no node.
         if counters.failed_probes > before.failed_probes
-            && counters.datagrams_received == before.received_before_probe
+            && received == before.received_before_probe
             && before.score + 1 < world.hosts[index].params.awareness_max
             && world.hosts.iter().all(|host| !host.moved)
         {
