@@ -16,6 +16,7 @@ from pathlib import Path
 
 TARGET = Path(__file__).resolve().parent.parent / "target"
 BLOCK = re.compile(r"^```(\S*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+PROFILE = re.compile(r"^\[profile\..*\n(?:[^\[\n].*\n)*", re.MULTILINE)
 PLACEHOLDER = re.compile(r'^([\w-]+) = \{ git = "https://example\.com/serf\.git"', re.MULTILINE)
 
 
@@ -39,6 +40,8 @@ def packages(page: Path) -> Iterator[dict[str, str]]:
 
 def check(name: str, files: dict[str, str], crates: dict[str, str]) -> None:
     manifest = PLACEHOLDER.sub(lambda it: f'{it[1]} = {{ path = "{crates[it[1]]}"', files["Cargo.toml"])
+    # A profile changes nothing that is checked here, but would make cargo check every dependency again.
+    manifest = PROFILE.sub("", manifest)
     if "[package]" not in manifest:
         manifest = f'[package]\nname = "{name}"\nedition = "2024"\n{manifest}'
     folder = TARGET / "manual-programs" / name

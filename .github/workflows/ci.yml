@@ -35,7 +35,7 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       - run: .ci/run
-      - run: .ci/run features benches
+      - run: .ci/run features benches crates determinism
         if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
 
   msrv:
@@ -59,7 +59,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - run: cargo test --locked -p serf-test-sim --test sim -- --ignored at_full_size of_a_thousand
-      - run: .ci/run scale
+      - run: .ci/run partition scale
       - run: .ci/run outside
       - run: .ci/run alone
       - run: tests/lints/run
