@@ -286,3 +286,20 @@ fn a_write_that_a_small_mtu_held_back_spreads_soon_after_the_fault() -> Result<(
     }
     Ok(())
 }
+
+#[test]
+fn a_write_that_arrives_just_after_its_deadline_is_late() {
+    let failure = |deadline: &str| {
+        let scenario = format!(
+            "lasts = '20s'
+            cluster = {{ nodes = 2, joined = true }}
+            network.latency = '40ms'
+            work = [{{ every = '5s', from = '1300ms', state = {{}} }}]
+            expect.state_visible_within = '{deadline}'"
+        );
+        let trial = serf_sim::scenario::Trial::parse(&scenario).expect("it is valid");
+        trial.run(0).failure
+    };
+    assert!(failure("39ms").is_some());
+    assert_eq!(failure("41ms"), None);
+}

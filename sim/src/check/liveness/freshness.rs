@@ -10,7 +10,7 @@ use crate::world::World;
 
 /// Checks that each key-value write, or a later one of the same key, is visible within a deadline.
 ///
-/// A write is judged after the first input that follows its deadline, at every node that uses the
+/// A write is judged when a datagram arrives, or another input has been handled, after its deadline, at every node that uses the
 /// native wire format and has been running since the write. It is skipped if its writer has stopped.
 /// Network faults are no excuse. `expect.state_visible_within` enables this check.
 #[derive(Debug, Clone)]
@@ -95,7 +95,10 @@ impl Freshness {
 }
 
 impl Check for Freshness {
-    describe!("key-value writes become visible in time", SENT | WAITS);
+    describe!(
+        "key-value writes become visible in time",
+        SENT | WAITS | TRANSIT
+    );
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         match seen.what {
@@ -111,7 +114,8 @@ impl Check for Freshness {
                     });
                 }
             }
-            What::Waits { .. } => {
+            // A datagram that arrives after the deadline must not count.
+            What::Waits { .. } | What::Arrived { .. } => {
                 while let Some(at) = self.pending.front().map(|it| it.at)
                     && seen.at.since(at) > self.deadline
                 {
