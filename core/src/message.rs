@@ -14,7 +14,7 @@ use crate::name::Name;
 pub use crate::name::RawName;
 use crate::versions::{VersionRange, Versions};
 pub(crate) use broadcast::{
-    Batch, ChainedEvent, Fragment, HopItem, Payload, RepairMessage, RepairStep, Sender,
+    Batch, ChainedEvent, Class, Fragment, HopItem, Payload, RepairMessage, RepairStep, Sender,
     SyncExtension, Topic, trailing,
 };
 pub use broadcast::{Checksums, Hop, HopAck};

@@ -1,9 +1,14 @@
-//! A link's round-trip estimate (RFC 6298) and congestion window (AIMD, as in RFC 5681).
+//! A link's round-trip estimate (RFC 6298) and congestion window.
+//!
+//! The window halves on a loss (RFC 5681), and also when packets wait in a queue on their path, like LEDBAT's
+//! (RFC 6817). Probes share that queue, so a link that waited for losses would make members fail.
 
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::context::Cx;
+use crate::context::peer::PeerId;
 use crate::time::Instant;
 
 /// The least that a timeout adds to the round-trip time. It absorbs scheduling delays.
@@ -12,9 +17,19 @@ pub(super) const TIMEOUT_MARGIN: Duration = Duration::from_millis(20);
 /// Acks that are this many times closer together than their packets have waited for a paused peer.
 const BACKLOG_FACTOR: u32 = 8;
 
+/// Probe intervals for which a shared queue is expected to last.
+const SHARED_QUEUE_PROBES: u32 = 3;
+
+/// Losses alone do not shrink a window below this, because they may be random.
 const MIN_WINDOW: u32 = 4;
 const INITIAL_WINDOW: u32 = 16;
 const MAX_WINDOW: u32 = 128;
+
+/// How often a window of one packet can be halved further, by waiting between packets.
+const MAX_THINNING: u8 = 3;
+
+/// What an ack contributes to the growth of a window if there is no queue.
+const FULL_CREDIT: u32 = 16;
 
 /// When a packet was sent, and when its ack arrived.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -24,6 +39,10 @@ pub(super) struct Flight {
 }
 
 impl Flight {
+    fn round_trip(self) -> Duration {
+        self.acked.since(self.sent)
+    }
+
     /// Returns `true` if the peer has acknowledged two packets at once that were sent a timeout apart. That is
     /// how a pause ends, whereas on a slow path the acks are as far apart as the packets.
     fn is_backlog_with(self, earlier: Self) -> bool {
@@ -39,6 +58,8 @@ pub(super) struct RoundTrip {
     variation: Duration,
     sampled: bool,
     latest: Option<Flight>,
+    /// The shortest sample, which is the path without a queue.
+    shortest: Duration,
 }
 
 impl RoundTrip {
@@ -49,23 +70,38 @@ impl RoundTrip {
             variation: round_trip / 4,
             sampled: false,
             latest: None,
+            shortest: round_trip,
         }
     }
 
-    /// Learns from an ack. A pause says nothing about the path, so after one the estimate starts again from
+    /// Learns from an ack, and returns how long packets wait in queues. That is the lesser of two samples, because
+    /// one late ack is no queue. A pause says nothing about the path, so after one the estimate starts again from
     /// `expected`.
-    pub(super) fn on_ack(&mut self, flight: Flight, expected: Duration) {
-        match self.latest.is_some_and(|it| flight.is_backlog_with(it)) {
-            true => *self = Self::guess(expected),
-            false => self.sample(flight.acked.since(flight.sent)),
+    pub(super) fn on_ack(&mut self, flight: Flight, expected: Duration) -> Duration {
+        let mut queueing = Duration::ZERO;
+        if self.latest.is_some_and(|it| flight.is_backlog_with(it)) {
+            *self = Self::guess(expected);
+        } else {
+            self.sample(flight.round_trip());
+            let earlier = self.latest.map_or(Duration::ZERO, Flight::round_trip);
+            queueing = earlier
+                .min(flight.round_trip())
+                .saturating_sub(self.shortest);
         }
         self.latest = Some(flight);
+        queueing
+    }
+
+    /// Accepts that the path itself has become longer.
+    pub(super) fn rebase(&mut self) {
+        self.shortest = self.latest.map_or(self.shortest, Flight::round_trip);
     }
 
     fn sample(&mut self, round_trip: Duration) {
         if self.sampled {
             self.variation = (self.variation * 3 + self.smoothed.abs_diff(round_trip)) / 4;
             self.smoothed = (self.smoothed * 7 + round_trip) / 8;
+            self.shortest = self.shortest.min(round_trip);
         } else {
             *self = Self::guess(round_trip);
             self.sampled = true;
@@ -84,21 +120,92 @@ impl RoundTrip {
     pub(super) fn timeout(&self) -> Duration {
         self.smoothed + (self.variation * 4).max(TIMEOUT_MARGIN)
     }
+
+    /// Returns the timeout of a packet that was sent at `sent`, into a queue that other links have met.
+    pub(super) fn timeout_with(&self, allowance: Allowance, sent: Instant) -> Duration {
+        self.timeout().max(self.shortest + allowance.at(sent))
+    }
+
+    /// Returns how much longer a flight has taken than the shortest, or than expected.
+    pub(super) fn excess(&self, flight: Flight) -> Duration {
+        flight.round_trip().saturating_sub(self.shortest)
+    }
+
+    /// Returns how long an ack may take after that of the packet ahead of it.
+    pub(super) fn timeout_between_acks(&self) -> Duration {
+        self.timeout().saturating_sub(self.shortest)
+    }
+}
+
+/// A queue that several links have met. The others probably share it, so their timeouts allow for it before they
+/// have samples of their own. Otherwise each would add retransmissions to it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct SharedQueue {
+    /// The peer and the time of the latest ack that has waited.
+    latest: Option<(PeerId, Instant)>,
+    pub(super) allowance: Allowance,
+}
+
+/// What is added to the shortest round trip for a timeout, and until when.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Allowance {
+    delay: Duration,
+    until: Instant,
+}
+
+impl Allowance {
+    /// Returns the delay for a packet that was sent at `sent`.
+    fn at(self, sent: Instant) -> Duration {
+        if sent < self.until {
+            self.delay
+        } else {
+            Duration::ZERO
+        }
+    }
+}
+
+impl SharedQueue {
+    /// Notes an ack that has `waited` longer than the shortest of its link.
+    pub(super) fn on_ack(&mut self, peer: PeerId, waited: Duration, cx: &Cx) {
+        if waited < queueing_limit(cx) / 2 {
+            return;
+        }
+        let memory = cx.params.probe_interval * SHARED_QUEUE_PROBES;
+        // One late peer has paused. If several acks arrive at once, this node has.
+        let is_shared = self.latest.is_some_and(|(other, at)| {
+            other != peer && (TIMEOUT_MARGIN..memory).contains(&cx.now.since(at))
+        });
+        if is_shared {
+            self.allowance = Allowance {
+                delay: (waited * 2).max(self.allowance.at(cx.now) * 3 / 4),
+                until: cx.now + memory,
+            };
+        }
+        self.latest = Some((peer, cx.now));
+    }
+}
+
+/// Returns how long packets may wait in the queues on their path. It leaves room for a probe to be answered in time.
+pub(super) fn queueing_limit(cx: &Cx) -> Duration {
+    cx.params.probe_timeout / 3
 }
 
 /// How many packets may be in flight.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Window {
     packets: u32,
-    /// Acks since the window last changed; `None` during slow start.
-    acks: Option<u32>,
+    /// How often the window has been halved below one packet.
+    thinning: u8,
+    /// What acks have contributed since the window last changed; `None` during slow start.
+    credit: Option<u32>,
 }
 
 impl Default for Window {
     fn default() -> Self {
         Self {
             packets: INITIAL_WINDOW,
-            acks: None,
+            thinning: 0,
+            credit: None,
         }
     }
 }
@@ -108,16 +215,44 @@ impl Window {
         self.packets as usize
     }
 
-    pub(super) fn on_ack(&mut self) {
-        self.acks = self.acks.map(|acks| (acks + 1) % self.packets);
-        if self.acks.is_none_or(|acks| acks == 0) {
-            self.packets = (self.packets + 1).min(MAX_WINDOW);
+    /// Returns the round trips that must pass between two large packets, if the window is below one packet.
+    pub(super) fn spacing(&self) -> Option<u32> {
+        (self.thinning > 0).then_some(1 << self.thinning)
+    }
+
+    /// Grows the window: the more slowly, the closer `queueing` is to its `limit`.
+    pub(super) fn on_ack(&mut self, queueing: Duration, limit: Duration) {
+        if let Some(credit) = &mut self.credit {
+            let used = queueing.as_micros() * u128::from(FULL_CREDIT) / limit.as_micros().max(1);
+            *credit += FULL_CREDIT.saturating_sub(used.try_into().unwrap_or(FULL_CREDIT));
+            if *credit < FULL_CREDIT * self.packets {
+                return;
+            }
+            *credit = 0;
+        }
+        match self.thinning.checked_sub(1) {
+            Some(thinning) => self.thinning = thinning,
+            None => self.packets = (self.packets + 1).min(MAX_WINDOW),
         }
     }
 
     pub(super) fn on_loss(&mut self) {
-        self.packets = (self.packets / 2).max(MIN_WINDOW);
-        self.acks = Some(0);
+        self.packets = (self.packets / 2).max(MIN_WINDOW).min(self.packets);
+        self.credit = Some(0);
+    }
+
+    /// Halves the part of the window that is in use, because the queue on the path is too long. Returns false if
+    /// it cannot shrink any further.
+    pub(super) fn on_queue(&mut self, in_flight: usize) -> bool {
+        self.credit = Some(0);
+        if self.packets > 1 {
+            self.packets = self.packets.min((in_flight as u32).max(MIN_WINDOW)) / 2;
+        } else if self.thinning < MAX_THINNING {
+            self.thinning += 1;
+        } else {
+            return false;
+        }
+        true
     }
 }
 
@@ -126,6 +261,7 @@ mod tests {
     use super::*;
 
     const EXPECTED: Duration = Duration::from_millis(1);
+    const LIMIT: Duration = Duration::from_millis(160);
 
     /// Returns the estimate after a packet and its retransmissions, each acknowledged at the time in
     /// milliseconds that `acked` returns for that of its sending.
@@ -152,14 +288,67 @@ mod tests {
     #[test]
     fn a_loss_halves_the_window_and_a_window_of_acks_adds_one_packet() {
         let mut window = Window::default();
-        (0..16).for_each(|_| window.on_ack());
+        (0..16).for_each(|_| window.on_ack(Duration::ZERO, LIMIT));
         assert_eq!(window.packets(), 32);
         window.on_loss();
-        (0..15).for_each(|_| window.on_ack());
+        (0..15).for_each(|_| window.on_ack(Duration::ZERO, LIMIT));
         assert_eq!(window.packets(), 16);
-        window.on_ack();
+        window.on_ack(Duration::ZERO, LIMIT);
         assert_eq!(window.packets(), 17);
         (0..8).for_each(|_| window.on_loss());
         assert_eq!(window.packets(), MIN_WINDOW as usize);
+    }
+
+    #[test]
+    fn a_queue_shrinks_the_window_below_one_packet_and_slows_its_growth() {
+        let mut window = Window::default();
+        let sizes = [(); 6].map(|()| {
+            window.on_queue(8);
+            (window.packets(), window.spacing())
+        });
+        let thinned = |round_trips| (1, Some(round_trips));
+        assert_eq!(sizes[..3], [(4, None), (2, None), (1, None)]);
+        assert_eq!(sizes[3..], [2, 4, 8].map(thinned));
+        assert!(!window.on_queue(1));
+
+        (0..100).for_each(|_| window.on_ack(LIMIT, LIMIT));
+        assert_eq!(window.spacing(), Some(8));
+        (0..2).for_each(|_| window.on_ack(LIMIT / 2, LIMIT));
+        assert_eq!(window.spacing(), Some(4));
+        (0..3).for_each(|_| window.on_ack(Duration::ZERO, LIMIT));
+        assert_eq!((window.packets(), window.spacing()), (2, None));
+    }
+
+    #[test]
+    fn late_acks_of_two_peers_at_different_times_lengthen_all_timeouts_for_a_while() {
+        let waited = Duration::from_millis(300);
+        let timeouts = |acks: [(PeerId, u64); 2]| {
+            let mut cx = Cx::alone(crate::Config::lan());
+            let mut queue = SharedQueue::default();
+            for (peer, millis) in acks {
+                cx.now = Instant::from_millis(millis);
+                queue.on_ack(peer, waited, &cx);
+            }
+            let estimate = RoundTrip::guess(EXPECTED);
+            [cx.now, cx.now + waited * 10]
+                .map(|sent| estimate.timeout_with(queue.allowance, sent).as_millis())
+        };
+        assert_eq!(timeouts([(1, 1_000), (2, 1_100)]), [601, 21]);
+        assert_eq!(timeouts([(1, 1_000), (1, 1_100)]), [21, 21]);
+        assert_eq!(timeouts([(1, 1_000), (2, 1_000)]), [21, 21]);
+    }
+
+    #[test]
+    fn two_late_acks_are_a_queue_and_one_is_not() {
+        let mut estimate = RoundTrip::guess(EXPECTED);
+        let flights = [(0, 10), (100, 400), (500, 510), (600, 900), (700, 1_100)];
+        let queueing = flights.map(|(sent, acked)| {
+            let flight = Flight {
+                sent: Instant::from_millis(sent),
+                acked: Instant::from_millis(acked),
+            };
+            estimate.on_ack(flight, EXPECTED).as_millis()
+        });
+        assert_eq!(queueing, [0, 0, 0, 0, 290]);
     }
 }

@@ -4,18 +4,18 @@
 //! payload carries its own version, and repair recovers whatever a link drops.
 
 use alloc::collections::VecDeque;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::congestion::{Flight, RoundTrip, Window};
+use super::acks::MAX_DELAYED_ACKS;
+use super::congestion::{Allowance, Flight, RoundTrip, Window, queueing_limit};
+use super::item::Item;
 use super::ring::Sector;
-use crate::action::CommandId;
 use crate::context::Cx;
 use crate::context::peer::Peer;
-use crate::message::{Payload, Topic};
+use crate::message::{Class, Payload, Topic};
 use crate::time::Instant;
 
 /// Bytes that may be queued for a peer.
@@ -39,9 +39,6 @@ const MAX_ATTEMPTS: u8 = 8;
 /// The same for a copy that bypasses a relay. If the fault is local, there is one for every member.
 const MAX_BYPASS_ATTEMPTS: u8 = 4;
 
-/// The size of a subtree that may be left to repair when there are no links to spare.
-const FEW_MEMBERS: u32 = 64;
-
 /// Probe intervals after which an item is dropped.
 pub(super) const LIFETIME_PROBES: u32 = 5;
 
@@ -52,77 +49,24 @@ const FILL_DELAY: Duration = Duration::from_millis(2);
 /// should not overtake the tree.
 const LEGACY_DELAY: Duration = Duration::from_millis(25);
 
+/// Probe intervals between two packets of a window below one packet, at most.
+const MAX_SPACING_PROBES: u32 = 2;
+
 /// Items per packet. A memberlist packet holds at most 255 messages.
 const MAX_PACKET_ITEMS: usize = 250;
-
-/// A payload on its way to a peer.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Item {
-    pub(crate) payload: Arc<[u8]>,
-    /// An upper bound on the bytes that it takes in a packet.
-    pub(super) size: usize,
-    /// The ring positions after its own that the peer has to cover, and the members known there.
-    pub(super) span: u64,
-    pub(super) members: u32,
-    /// The command that waits for this item.
-    pub(super) command: Option<CommandId>,
-    /// The topic, if this is a repair delta or a fragment of one.
-    pub(super) delta: Option<Topic>,
-    pub(super) created: Instant,
-    attempts: u8,
-    /// Whether it bypasses a relay.
-    pub(super) is_detour: bool,
-    /// Whether its receiver is close on the ring, and so probably on this side of a partition.
-    pub(super) is_near: bool,
-}
-
-impl Item {
-    pub(super) const fn new(payload: Arc<[u8]>, size: usize, created: Instant) -> Self {
-        Self {
-            payload,
-            size,
-            span: 0,
-            members: 0,
-            command: None,
-            delta: None,
-            created,
-            attempts: 0,
-            is_detour: false,
-            is_near: false,
-        }
-    }
-
-    /// Returns true for a copy that bypasses a relay and covers few, distant members. Behind a partition there is
-    /// one for every unreachable member.
-    pub(super) const fn is_expendable(&self) -> bool {
-        self.is_detour && !self.is_near && self.members < FEW_MEMBERS
-    }
-
-    /// Removes the range that the peer at `position` has to cover from this item, and returns it.
-    pub(super) fn reclaim(&mut self, position: u64) -> Option<(Self, Sector)> {
-        if self.members == 0 {
-            return None;
-        }
-        let sector = Sector {
-            after: position,
-            span: self.span,
-        };
-        self.span = 0;
-        self.members = 0;
-        let copy = Self {
-            attempts: 0,
-            is_detour: true,
-            ..self.clone()
-        };
-        Some((copy, sector))
-    }
-}
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct InFlight {
     seq: u32,
     sent: Instant,
     items: Vec<Item>,
+}
+
+impl InFlight {
+    fn is_ack_delayed(&self) -> bool {
+        let is_call = |item: &Item| item.class == Some(Class::Call);
+        !self.items.is_empty() && self.items.iter().all(is_call)
+    }
 }
 
 /// The sending side of the link to one peer. The receiving side has no state.
@@ -134,10 +78,17 @@ pub(super) struct Link {
     queue: VecDeque<Item>,
     queued_bytes: usize,
     in_flight: VecDeque<InFlight>,
-    round_trip: RoundTrip,
+    pub(super) round_trip: RoundTrip,
+    pub(super) allowance: Allowance,
     window: Window,
     last_sent: Instant,
+    /// Whether the last packet with items was a large one. Small ones neither fill a queue nor wait for it.
+    is_loading: bool,
     last_timeout: Instant,
+    /// When a queue on the path last shrank the window.
+    last_queue: Instant,
+    /// When an ack last arrived that had not overtaken a packet in flight.
+    last_progress: Instant,
     /// When the first packet since the last ack was sent.
     unanswered_since: Option<Instant>,
     timeouts: u8,
@@ -155,9 +106,13 @@ impl Link {
             queued_bytes: 0,
             in_flight: VecDeque::new(),
             round_trip: RoundTrip::guess(expected_round_trip),
+            allowance: Allowance::default(),
             window: Window::default(),
             last_sent: Instant::ZERO,
+            is_loading: false,
             last_timeout: Instant::ZERO,
+            last_queue: Instant::ZERO,
+            last_progress: Instant::ZERO,
             unanswered_since: None,
             timeouts: 0,
             losses: 0,
@@ -178,7 +133,7 @@ impl Link {
     }
 
     /// Returns when the next packet may be sent; `None` if there is none or it needs an ack first.
-    pub(super) fn ready_at(&self, room: usize) -> Option<Instant> {
+    pub(super) fn ready_at(&self, room: usize, cx: &Cx) -> Option<Instant> {
         let window = if self.is_silent() || self.losses >= BACKOFF_TIMEOUTS {
             1
         } else {
@@ -190,11 +145,19 @@ impl Link {
         if self.peer.legacy.is_some() {
             return self.queue.front().map(|item| item.created + LEGACY_DELAY);
         }
+        if let Some(round_trips) = self.window.spacing().filter(|_| self.is_loading) {
+            let longest = cx.params.probe_interval * MAX_SPACING_PROBES;
+            return Some(self.last_sent + longest.min(self.round_trip.measured() * round_trips));
+        }
         if self.in_flight.is_empty() || self.queued_bytes >= room {
             return Some(Instant::ZERO);
         }
         // Spread partial packets over the round trip, so that they never fill the window.
         let spacing = self.round_trip.measured() * 2 / window as u32;
+        // On a fast link a partial packet waits for the next ack, unless the peer holds that back.
+        if spacing < FILL_DELAY && self.in_flight.iter().all(InFlight::is_ack_delayed) {
+            return Some(Instant::ZERO);
+        }
         Some(self.last_sent + spacing.max(FILL_DELAY))
     }
 
@@ -216,10 +179,18 @@ impl Link {
         {
             cx.counters.link_retransmits += u64::from(item.attempts > 0);
             item.attempts += 1;
+            item.seq = seq;
+            // Delayed acks would stall a small window.
+            if item.class == Some(Class::Call) && self.window.packets() < MAX_DELAYED_ACKS {
+                item.class = Some(Class::Message);
+            }
             size += item.size;
             items.push(item);
         }
         self.queued_bytes -= size;
+        if size > 0 {
+            self.is_loading = size > SMALL_PACKET;
+        }
         self.last_sent = cx.now;
         self.unanswered_since.get_or_insert(cx.now);
         let sent = cx.now;
@@ -227,20 +198,53 @@ impl Link {
         self.in_flight.back().map_or(&[], |packet| &packet.items)
     }
 
-    /// Handles an ack and returns the packet's items; none if it has already timed out. `expected` is the
-    /// round-trip time of a new link.
-    pub(super) fn on_ack(&mut self, seq: u32, flight: Flight, expected: Duration) -> Vec<Item> {
-        self.round_trip.on_ack(flight, expected);
+    /// Handles an ack, and returns the packet's items that have not been sent again. `expected` is the round-trip
+    /// time of a new link.
+    pub(super) fn on_ack(
+        &mut self,
+        seq: u32,
+        flight: Flight,
+        expected: Duration,
+        cx: &Cx,
+    ) -> Vec<Item> {
+        let queueing = self.round_trip.on_ack(flight, expected);
+        self.adjust_window(queueing, flight, cx);
         self.timeouts = 0;
         self.unanswered_since = None;
-        self.window.on_ack();
         let index = self.in_flight.iter().position(|packet| packet.seq == seq);
+        if index.is_none_or(|index| index == 0) {
+            self.last_progress = cx.now;
+        }
         let packet = index.and_then(|index| self.in_flight.remove(index));
-        let items = packet.map_or_else(Vec::new, |packet| packet.items);
+        let items = packet.map_or_else(|| self.take_requeued(seq), |packet| packet.items);
         if !items.is_empty() {
             self.losses = 0;
         }
         self.shrink_if_idle();
+        items
+    }
+
+    fn adjust_window(&mut self, queueing: Duration, flight: Flight, cx: &Cx) {
+        let limit = queueing_limit(cx);
+        if queueing <= limit || !self.is_loading {
+            self.window.on_ack(queueing, limit);
+        } else if flight.sent >= self.last_queue {
+            // Packets that were in flight together have met the same queue.
+            self.last_queue = cx.now;
+            if !self.window.on_queue(self.in_flight.len()) {
+                self.round_trip.rebase();
+            }
+        }
+    }
+
+    /// Removes the items of a packet that was only late from the retransmissions, which lead the queue.
+    fn take_requeued(&mut self, seq: u32) -> Vec<Item> {
+        let requeued = || self.queue.iter().take_while(|item| item.attempts > 0);
+        let start = requeued().take_while(|item| item.seq != seq).count();
+        let of_packet = requeued().skip(start).take_while(|item| item.seq == seq);
+        let end = start + of_packet.count();
+        let items: Vec<_> = self.queue.drain(start..end).collect();
+        self.queued_bytes -= items.iter().map(|item| item.size).sum::<usize>();
         items
     }
 
@@ -254,13 +258,16 @@ impl Link {
         if self.is_silent() && self.queue.front().is_some_and(is_spare) {
             return Some(oldest.sent + cx.params.probe_interval);
         }
-        let timeout = self.round_trip.timeout();
+        let timeout = self.round_trip.timeout_with(self.allowance, oldest.sent);
         let failures = self.timeouts.max(self.losses);
         let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);
         let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
         // The late acks of an overloaded peer must not delay a retransmission until the items expire.
         let longest = cx.params.probe_interval * LIFETIME_PROBES / 2;
-        Some(oldest.sent + timeout.max(backoff).min(longest))
+        // While the packets ahead of it are arriving, this one is probably in the same queue.
+        let in_turn = self.last_progress + self.round_trip.timeout_between_acks();
+        let due = in_turn.max(oldest.sent + timeout.max(backoff));
+        Some(due.min(oldest.sent + longest))
     }
 
     /// Requeues the packets that have timed out. Adds to `reclaimed` the items that this peer is no
@@ -304,8 +311,11 @@ impl Link {
             reclaimed.extend(items.filter_map(|item| item.reclaim(position)));
         }
         let lifetime = cx.params.probe_interval * LIFETIME_PROBES;
+        // No other mechanism recovers a repair, and one lost fragment would waste all others.
+        let is_progressing = cx.now < self.last_progress + lifetime;
         while let Some(oldest) = self.queue.front()
             && oldest.created + lifetime <= cx.now
+            && !(is_progressing && oldest.delta.is_some())
         {
             self.queued_bytes -= oldest.size;
             self.queue.pop_front();
@@ -358,6 +368,12 @@ impl Link {
         let overdue = |since| cx.now.since(since) >= cx.params.probe_timeout;
         let stalled = self.is_silent() && self.unanswered_since.is_some_and(overdue);
         (!stalled).then_some(self.queued_bytes)
+    }
+
+    /// Returns how long the first item in the queue has waited for its first transmission.
+    pub(super) fn queue_age(&self, now: Instant) -> Duration {
+        let unsent = self.queue.iter().find(|item| item.attempts == 0);
+        unsent.map_or(Duration::ZERO, |item| now.since(item.created))
     }
 
     /// Estimates how long a new item would take to be acknowledged.

@@ -8,8 +8,10 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::congestion::{Flight, TIMEOUT_MARGIN};
-use super::link::{Item, LIFETIME_PROBES, Link};
+use super::acks::PendingAck;
+use super::congestion::{Flight, SharedQueue, TIMEOUT_MARGIN};
+use super::item::Item;
+use super::link::{LIFETIME_PROBES, Link};
 use super::ring::Sector;
 use crate::context::Cx;
 use crate::context::dest::Dest;
@@ -78,8 +80,12 @@ pub(crate) struct Transmission {
 
 #[derive(Debug)]
 pub(crate) enum Content {
-    /// The fields of a [`Hop`](crate::message::Hop).
-    Hop { target: u32, items: Vec<u8> },
+    /// The fields of a [`Hop`](crate::message::Hop), and the acks that share its packet.
+    Hop {
+        target: u32,
+        items: Vec<u8>,
+        acks: Vec<PendingAck>,
+    },
     /// Items to send as plain gossip messages, followed by a ping.
     Legacy { target: Name, items: Vec<Item> },
 }
@@ -94,6 +100,7 @@ pub(super) struct Links {
     unacked: BTreeMap<u32, (PeerId, Instant)>,
     /// A decaying maximum of the probes' round-trip times: the estimate for a new link.
     expected_round_trip: Duration,
+    shared_queue: SharedQueue,
 }
 
 impl Links {
@@ -152,9 +159,10 @@ impl Links {
     pub(super) fn transmit(&mut self, peer: PeerId, cx: &mut Cx) -> Option<Transmission> {
         let link = self.by_peer.get_mut(&peer)?;
         link.scheduled = false;
+        link.allowance = self.shared_queue.allowance;
         let to = link.peer.dest;
         let room = link.peer.room(cx);
-        let ready = link.ready_at(room).is_some_and(|at| at <= cx.now);
+        let ready = link.ready_at(room, cx).is_some_and(|at| at <= cx.now);
         let transmission = ready.then(|| {
             let seq = cx.take_seq();
             self.unacked.insert(seq, (peer, cx.now));
@@ -168,6 +176,7 @@ impl Links {
                 None => Content::Hop {
                     target: peer as u32,
                     items: encode(items),
+                    acks: Vec::new(),
                 },
             };
             Transmission { to, seq, content }
@@ -185,7 +194,9 @@ impl Links {
             sent,
             acked: cx.now,
         };
-        let items = link.on_ack(seq, flight, self.expected_round_trip);
+        self.shared_queue
+            .on_ack(peer, link.round_trip.excess(flight), cx);
+        let items = link.on_ack(seq, flight, self.expected_round_trip, cx);
         if link.idle_since().is_some() {
             self.active.remove(&peer);
         }
@@ -260,7 +271,7 @@ fn schedule(link: &mut Link, cx: &mut Cx) {
     if link.scheduled {
         return;
     }
-    match link.ready_at(link.peer.room(cx)) {
+    match link.ready_at(link.peer.room(cx), cx) {
         Some(at) if at <= cx.now => {
             link.scheduled = true;
             return cx.push(Output::Transmit(link.peer.id));
@@ -281,6 +292,7 @@ fn encode(items: &[Item]) -> Vec<u8> {
             span: item.span,
             members: item.members,
             payload: &item.payload,
+            class: item.class,
         };
         let _ = append_item(&mut list, usize::MAX, &item);
     }

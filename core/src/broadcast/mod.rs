@@ -5,11 +5,14 @@
 //! part in turn. If a child does not acknowledge, its parent covers that part itself.
 //!
 //! - `tree`: the choice of children
-//! - `links`, `link`, `congestion`: filling packets, retransmission and flow control per peer
+//! - `links`, `link`, `item`, `congestion`: filling packets, retransmission and flow control per peer
+//! - `acks`: the acks of direct messages, which wait for data
 //! - `fragments`: payloads that are larger than a packet
 
+mod acks;
 mod congestion;
 mod fragments;
+mod item;
 mod link;
 mod links;
 mod ring;
@@ -20,12 +23,15 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::acks::Acks;
+pub(crate) use self::acks::PendingAck;
 use self::fragments::Reassembly;
-use self::link::{Item, LIFETIME_PROBES, Link, MAX_QUEUED_BYTES};
+use self::item::Item;
+use self::link::{LIFETIME_PROBES, Link, MAX_QUEUED_BYTES};
 pub(crate) use self::links::{Content, Transmission};
 use self::links::{HOP_OVERHEAD, Links, SilentPeer};
 use self::ring::{Ring, Sector};
-use self::tree::Forwarded;
+use self::tree::{Child, Forwarded};
 use crate::action::{CommandId, Outcome};
 use crate::context::Cx;
 use crate::context::outbox::Output;
@@ -35,7 +41,9 @@ use crate::error::CommandError;
 use crate::limits::{MAX_COMMANDS, gossip_len};
 use crate::member::Slot;
 use crate::membership::Members;
-use crate::message::{Fragment, Hop, HopAck, HopItem, Message, Payload, RepairStep, Topic};
+use crate::message::{
+    Class, DirectKind, Fragment, Hop, HopAck, HopItem, Message, Payload, RepairStep, Topic,
+};
 use crate::stats::QueueStats;
 use crate::time::Instant;
 use crate::wire::Wire;
@@ -61,12 +69,13 @@ struct Awaited {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Broadcast {
     links: Links,
+    pub(crate) acks: Acks,
     #[serde(skip)]
     ring: Ring,
     forwarded: Forwarded,
     reassembly: Reassembly,
     /// The children of this node's last broadcast. Their queues decide on backpressure.
-    children: Vec<PeerId>,
+    children: Vec<Child>,
     awaited: Vec<Awaited>,
 }
 
@@ -135,9 +144,15 @@ impl Broadcast {
             Payload::Repair(it) if matches!(it.step, RepairStep::Delta { .. }) => Some(it.topic),
             _ => None,
         };
+        let class = match payload {
+            Payload::Direct(_, DirectKind::Message) => Some(Class::Message),
+            Payload::Direct(..) => Some(Class::Call),
+            _ => delta.map(|_| Class::Delta),
+        };
         for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
             let mut item = item(&piece, cx);
             item.delta = delta;
+            item.class = class;
             self.links.push(to.clone(), item, cx);
         }
     }
@@ -157,36 +172,41 @@ impl Broadcast {
             .push(to, Item::new(encoded.into(), size, cx.now), cx);
     }
 
-    /// Forwards and acknowledges a hop. Returns its encoded payloads for local delivery.
+    /// Forwards and acknowledges a hop. Returns its items for local delivery.
     pub(crate) fn on_hop<'a>(
         &mut self,
         hop: &Hop<'a>,
         members: &Members,
         cx: &mut Cx,
-    ) -> Vec<&'a [u8]> {
+    ) -> Vec<HopItem<'a>> {
         if hop.target != cx.id() as u32 {
             cx.counters.dropped_misdirected += 1;
             return Vec::new();
         }
-        let mut payloads = Vec::new();
+        let mut items = Vec::new();
         let mut partial = false;
         for received in Items::<HopItem<'_>>::new(hop.items) {
             let Ok(received) = received else {
                 cx.counters.dropped_malformed += 1;
                 continue;
             };
-            payloads.push(received.payload);
+            items.push(received);
             partial |= self.relay(&received, members, cx) < received.members as usize;
         }
         let ack = HopAck {
             seq: hop.seq,
             partial,
         };
-        cx.push(Output::HopAck {
-            to: hop.source,
-            ack,
-        });
-        payloads
+        if items.iter().any(HopItem::takes_receipt_with_ack) {
+            let may_wait = items.iter().all(|item| item.class == Some(Class::Call));
+            self.acks.push(hop.source, ack, may_wait, cx);
+        } else {
+            cx.push(Output::HopAck {
+                to: hop.source,
+                ack,
+            });
+        }
+        items
     }
 
     /// Forwards an item to its sector, and returns how many members that covers.
@@ -285,7 +305,14 @@ impl Broadcast {
 
     /// Returns the next packet for a peer, in answer to [`Output::Transmit`].
     pub(crate) fn transmit(&mut self, peer: PeerId, cx: &mut Cx) -> Option<Transmission> {
-        self.links.transmit(peer, cx)
+        let mut transmission = self.links.transmit(peer, cx)?;
+        if let Content::Hop { items, acks, .. } = &mut transmission.content {
+            let room = cx
+                .packet_capacity
+                .saturating_sub(HOP_OVERHEAD + items.len());
+            *acks = self.acks.take_all(transmission.to.addr, room, cx);
+        }
+        Some(transmission)
     }
 
     /// Stores a fragment. Returns the encoded payload if this completes it.
@@ -299,13 +326,24 @@ impl Broadcast {
     }
 
     /// Returns true if senders should wait.
-    pub(crate) fn is_congested(&self, cx: &Cx) -> bool {
-        self.backlog_exceeds(CONGESTED_BYTES, cx)
+    pub(crate) fn is_congested(&self, members: &Members, cx: &Cx) -> bool {
+        // On a thin link, fewer bytes than that would expire in the queue.
+        let is_backlogged = |link: &Link| {
+            let is_late = || link.queue_age(cx.now) > cx.params.probe_interval;
+            Some(link.backlog(cx)? > CONGESTED_BYTES || is_late())
+        };
+        // A gateway that is slow by itself has already been passed over, so this is the link to its site.
+        let is_slow_site = |child: &Child| {
+            let is_remote = |site| site != tree::site(members.own(cx).profile.position);
+            child.site.is_some_and(is_remote)
+                && self.links.get(child.id).and_then(is_backlogged) == Some(true)
+        };
+        self.most_children(is_backlogged) || self.children.iter().any(is_slow_site)
     }
 
     /// Refuses a new broadcast if the queues are half full. The other half is for relaying.
     pub(crate) fn check_capacity(&self, cx: &Cx) -> Result<(), CommandError> {
-        if self.backlog_exceeds(MAX_QUEUED_BYTES / 2, cx) {
+        if self.most_children(|link| Some(link.backlog(cx)? > MAX_QUEUED_BYTES / 2)) {
             return Err(CommandError::Overloaded);
         }
         Ok(())
@@ -327,11 +365,19 @@ impl Broadcast {
         self.links.on_return(peer);
     }
 
-    /// Only a majority of the children counts, so that one slow receiver slows no sender.
-    fn backlog_exceeds(&self, bytes: usize, cx: &Cx) -> bool {
-        let backlogs = self.children.iter();
-        let backlogs = backlogs.filter_map(|child| self.links.get(*child)?.backlog(cx));
-        backlogs.clone().filter(|it| *it > bytes).count() * 2 > backlogs.count()
+    /// Returns true if `test` holds for most of the children that it judges. One slow receiver thus slows no
+    /// sender.
+    fn most_children(&self, test: impl Fn(&Link) -> Option<bool>) -> bool {
+        let children = self.children.iter();
+        let results = children.filter_map(|child| test(self.links.get(child.id)?));
+        results.clone().filter(|holds| *holds).count() * 2 > results.count()
+    }
+
+    /// Returns the members next to this node on the ring, which are probably close on the network too.
+    pub(crate) fn neighbours(&mut self, members: &Members, cx: &Cx) -> Vec<Peer> {
+        let ring = self.ring.view(members.table());
+        let neighbours = ring.neighbours(members.own(cx).profile.position);
+        neighbours.map(|it| Peer::member(&it.profile, cx)).collect()
     }
 
     /// Returns the depth and the age of the longest queue to a responsive peer, counting the
@@ -362,6 +408,7 @@ impl Broadcast {
         let lifetime = cx.params.probe_interval * LIFETIME_PROBES;
         self.reassembly.retain(|at| cx.now.since(at) < lifetime);
         self.forwarded.rotate();
+        self.acks.reap();
         self.links.reap(cx);
     }
 

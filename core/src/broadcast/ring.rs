@@ -11,13 +11,16 @@ use core::ops::Range;
 use crate::context::peer::PeerId;
 use crate::member::{ADDRESS_BITS, HOST_BITS, Profile, Slot};
 use crate::membership::table::Table;
-use crate::membership::table::record::Record;
+use crate::membership::table::record::{Record, State};
 
 /// Children per node. A relay sends this many times the mean.
 const FAN_OUT: usize = 4;
 
 /// A range that covers at most this many regions, or else subnets, gets one child for each.
 const MAX_GROUPS: usize = 8;
+
+/// The neighbours of a member on each side. With two, one slow member does not separate the others.
+const NEIGHBOURS: usize = 2;
 
 /// The positions after `after`, up to and including `after + span`, wrapping around.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,6 +90,26 @@ impl<'a> RingView<'a> {
         apart.min(self.sorted.len() - apart)
     }
 
+    /// Returns the alive members next to a position. If some of them share its subnet, or else its region, the
+    /// others are left out.
+    pub(crate) fn neighbours(self, position: u64) -> impl Iterator<Item = &'a Record> {
+        let others = self.members(Sector {
+            after: position,
+            span: u64::MAX,
+        });
+        let after = others.clone().take(NEIGHBOURS);
+        let before = others.skip(NEIGHBOURS).rev().take(NEIGHBOURS);
+        let next = after.chain(before);
+        let distance = move |index| {
+            let difference = self.position(index) ^ position;
+            (difference >> ADDRESS_BITS > 0, difference >> HOST_BITS > 0)
+        };
+        let least = next.clone().map(distance).min();
+        next.filter(move |index| Some(distance(*index)) == least)
+            .map(move |index| self.get(index))
+            .filter(|record| record.state() == State::Alive)
+    }
+
     /// Divides a sector among children. Returns the members of each part, of which the first is
     /// the child, and the last position of that part.
     pub(crate) fn split(self, sector: Sector) -> Vec<(Range<usize>, u64)> {
@@ -132,7 +155,7 @@ impl<'a> RingView<'a> {
         self.sorted.partition_point(|it| it.position <= position)
     }
 
-    fn position(self, index: usize) -> u64 {
+    pub(super) fn position(self, index: usize) -> u64 {
         self.profile(index).position
     }
 

@@ -9,11 +9,13 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::congestion::TIMEOUT_MARGIN;
-use super::link::{Item, Link};
+use super::item::Item;
+use super::link::Link;
 use super::links::{Links, NEAR};
 use super::ring::{RingView, Sector};
 use crate::context::Cx;
 use crate::context::peer::{Peer, PeerId};
+use crate::member::HOST_BITS;
 use crate::membership::table::record::{Record, State};
 
 /// A child is bypassed if its link is this many times slower than its successor's.
@@ -22,6 +24,19 @@ const SLOW_FACTOR: u32 = 4;
 /// Payloads in each of the two generations of [`Forwarded`].
 const FORWARDED_PAYLOADS: usize = 2048;
 
+/// A peer to which this node has sent an item itself.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Child {
+    pub(super) id: PeerId,
+    /// The region and subnet for which it relays; `None` if it relays for no member.
+    pub(super) site: Option<u64>,
+}
+
+/// Returns the region and subnet of a position.
+pub(super) const fn site(position: u64) -> u64 {
+    position >> HOST_BITS
+}
+
 /// Queues an item so that it reaches every member in a sector. Returns the children.
 pub(super) fn cover(
     sector: Sector,
@@ -29,7 +44,7 @@ pub(super) fn cover(
     ring: RingView<'_>,
     links: &mut Links,
     cx: &mut Cx,
-) -> Vec<PeerId> {
+) -> Vec<Child> {
     let mut children = Vec::new();
     for (mut members, last) in ring.split(sector) {
         let mut child = ring.get(members.start);
@@ -63,7 +78,12 @@ pub(super) fn cover(
         // A silent suspect is probably dead, and otherwise recovers by repair.
         let is_silent = || links.get(child.profile.id).is_some_and(Link::is_silent);
         if child.state() == State::Alive || !is_silent() {
-            children.push(child.profile.id);
+            let own_site = site(child.profile.position);
+            let is_gateway = copy.members > 0 && site(ring.position(members.start + 1)) == own_site;
+            children.push(Child {
+                id: child.profile.id,
+                site: is_gateway.then_some(own_site),
+            });
             links.push(Peer::member(&child.profile, cx), copy, cx);
         }
     }

@@ -70,6 +70,8 @@ pub(crate) enum Output {
     Transmit(PeerId),
     /// Acknowledge a hop.
     HopAck { to: SocketAddr, ack: HopAck },
+    /// Send the acks and receipts that wait for this address.
+    Acks(SocketAddr),
     /// Send an encoded path message, which never takes a detour itself.
     Path {
         to: Arc<Profile>,
@@ -189,6 +191,7 @@ impl Output {
             Self::OpenStream { .. }
                 | Self::Write(..)
                 | Self::Transmit(_)
+                | Self::Acks(_)
                 | Self::WriteRefusal { .. }
                 | Self::CloseStream { .. }
                 | Self::QueryEnded { .. }

@@ -64,9 +64,11 @@ timers! {
     State,
     /// A link has a packet to send or to retransmit.
     Link,
+    /// Send the acks that have waited for data.
+    Ack,
     /// Continue a search for a path, or test a direct one.
     Path,
-    /// Close a tunnel.
+    /// Close a tunnel, or a stream that was kept.
     Tunnel,
     /// Ask for missing events or state changes.
     Gap,

@@ -2,7 +2,7 @@
 //!
 //! A small message goes over the peer's link, which retransmits it. If no receipt arrives, or the
 //! message is large, or the peer runs an older release, it goes over a stream, whose result is
-//! final. A large message whose stream does not connect takes the link as well, which can use a relay.
+//! final. The stream is kept for the next message. A large message whose stream does not connect takes the link as well, which can use a relay.
 //! The receiver discards duplicates, and acknowledges a message only if the application's
 //! queue can hold it. A request stays in flight until its reply arrives. All of the sender's limits
 //! are per peer.
@@ -14,6 +14,7 @@ use alloc::vec::Vec;
 use core::mem;
 use core::net::SocketAddr;
 use core::ops::RangeInclusive;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -32,7 +33,8 @@ use crate::membership::Members;
 use crate::message::{self, DirectKind, Payload, StreamMessage};
 use crate::paths::Paths;
 use crate::time::Instant;
-use crate::transport::streams::{Role, Streams};
+use crate::transport::Transport;
+use crate::transport::streams::Role;
 
 /// The maximum size of a message on a link. Above this many bytes in flight to a peer, all use streams.
 const LINK_MESSAGE: usize = 16 << 10;
@@ -59,12 +61,21 @@ pub(crate) struct Direct {
     salt: u64,
     /// By id: a salted hash of the peer's name in the upper half, and the command in the lower.
     in_flight: BTreeMap<u64, Outgoing>,
-    /// The streams of finished messages. The timer closes them, and opens the next.
-    released: Vec<StreamId>,
+    /// The streams of finished messages, which are aborted unless they end in time.
+    released: Vec<Released>,
+    /// True if a message may be waiting for a stream.
+    needs_stream: bool,
     /// True while the application's message queue is full.
     pub(crate) paused: bool,
     /// Hashes of received messages: the current generation and the previous one.
     received: [BTreeSet<u64>; 2],
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Released {
+    stream: StreamId,
+    message: u64,
+    deadline: Instant,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -78,7 +89,10 @@ pub(crate) struct Outgoing {
     due: Instant,
     /// When to try the link too, if the message began on a stream that has not connected yet.
     link_due: Instant,
+    fits_link: bool,
     stream: Option<StreamId>,
+    /// Whether its stream has carried an earlier message.
+    is_reused: bool,
     attempts: u32,
     was_sent: bool,
     /// When a request times out.
@@ -147,6 +161,7 @@ impl Direct {
         cx.counters.messages_sent += 1;
         let command = cx.take_command();
         let id = self.ids(&name).start() | u64::from(command.0 as u32);
+        let fits_link = linked && !is_local && bytes <= LINK_BYTES;
         let outgoing = Outgoing {
             command,
             to: name,
@@ -155,7 +170,9 @@ impl Direct {
             payload: payload.into(),
             due: cx.now,
             link_due: Instant::FAR_FUTURE,
+            fits_link,
             stream: None,
+            is_reused: false,
             attempts: 0,
             was_sent: false,
             deadline: match kind {
@@ -166,17 +183,17 @@ impl Direct {
         let own = cx.name.clone();
         let outgoing = self.in_flight.entry(id).or_insert(outgoing);
         let message = message::Direct::new(id, &profile.name, &own, payload);
-        let fits_link = linked && !is_local && bytes <= LINK_BYTES;
         if fits_link && (size <= LINK_MESSAGE || paths.is_relayed(profile.addr)) {
             let peer = Peer::member(profile, cx);
             links.send(&peer, &Payload::Direct(message, kind), cx);
-            outgoing.due = cx.now + cx.params.probe_timeout * 3 / 2;
+            outgoing.due = cx.now + fallback_delay(cx);
             outgoing.was_sent = true;
-        } else if fits_link {
-            outgoing.link_due = cx.now + cx.params.probe_timeout * 3 / 2;
+            cx.timers.set_earlier(Timer::Direct, outgoing.due);
+        } else {
+            outgoing.plan_fallback_to_link(cx);
+            self.needs_stream = true;
         }
-        let wake = outgoing.due.min(outgoing.deadline);
-        cx.timers.set_earlier(Timer::Direct, wake);
+        cx.timers.set_earlier(Timer::Direct, outgoing.deadline);
         if is_local {
             let result = self.receive(&message, kind, members, cx);
             self.on_result(id, result, cx);
@@ -215,6 +232,8 @@ impl Direct {
         own: &'a Name,
     ) -> Option<StreamMessage<'a>> {
         let outgoing = self.in_flight.get_mut(&id)?;
+        // A receipt has released the stream while it connected.
+        outgoing.stream?;
         outgoing.link_due = Instant::FAR_FUTURE;
         let message = message::Direct::new(id, &outgoing.to, own, &outgoing.payload);
         Some(match outgoing.kind {
@@ -233,8 +252,19 @@ impl Direct {
             Err(_) if outgoing.was_sent && outgoing.stream.is_none() => {}
             Ok(()) if matches!(outgoing.kind, DirectKind::Request { .. }) => {
                 outgoing.due = Instant::FAR_FUTURE;
+                outgoing.link_due = Instant::FAR_FUTURE;
                 outgoing.payload = Arc::default();
-                release(outgoing, &mut self.released, cx);
+                self.released
+                    .extend(outgoing.release(id, ack_grace(cx), cx));
+            }
+            // A kept stream may have been closed, or have lost its path, while it was idle.
+            Err(StreamFailure::Reset | StreamFailure::TimedOut | StreamFailure::Other)
+                if outgoing.is_reused =>
+            {
+                outgoing.due = cx.now;
+                outgoing.stream = None;
+                outgoing.plan_fallback_to_link(cx);
+                self.needs_stream = true;
             }
             Err(StreamFailure::Reset) if outgoing.attempts < MAX_ATTEMPTS => {
                 // The next stream is not opened immediately, which reduces the load on the peer.
@@ -255,33 +285,50 @@ impl Direct {
     }
 
     /// Handles [`Timer::Direct`]: expires requests, and closes and opens streams.
-    pub(crate) fn on_timer(&mut self, streams: &mut Streams, cx: &mut Cx) {
+    pub(crate) fn on_timer(&mut self, transport: &mut Transport, cx: &mut Cx) {
         let now = cx.now;
         self.fail_if(None, |it| it.deadline <= now, StreamFailure::TimedOut, cx);
-        self.released
-            .drain(..)
-            .for_each(|it| streams.abandon(it, cx));
-        let mut open = BTreeMap::<u64, usize>::new();
-        for (id, _) in self.in_flight.iter().filter(|(_, it)| it.stream.is_some()) {
-            *open.entry(id >> 32).or_default() += 1;
-        }
-        for (&id, outgoing) in self.in_flight.iter_mut().filter(|(_, it)| it.due <= now) {
-            let open = open.entry(id >> 32).or_default();
-            if *open < STREAMS_PER_PEER {
-                *open += 1;
-                outgoing.attempts += 1;
-                outgoing.stream = Some(streams.dial(Role::Direct(id), outgoing.addr, cx));
-                outgoing.due = Instant::FAR_FUTURE;
-                cx.counters.messages_resent += u64::from(outgoing.was_sent);
-                outgoing.was_sent = true;
-            }
-        }
+        self.needs_stream = true;
+        self.open_streams(transport, cx);
         let times = self
             .in_flight
             .values()
             .flat_map(|it| [it.due, it.link_due, it.deadline]);
-        let next = times.filter(|at| *at > now).min();
+        let released = self.released.iter().map(|it| it.deadline);
+        let next = times.chain(released).filter(|at| *at > now).min();
         cx.timers.set_first(Timer::Direct, next);
+    }
+
+    /// Closes the streams that are no longer needed, and gives one to each message that is due.
+    pub(crate) fn open_streams(&mut self, transport: &mut Transport, cx: &mut Cx) {
+        self.released.retain(|released| {
+            let role = transport.streams.get(released.stream).map(|it| &it.role);
+            let is_open = role == Some(&Role::Direct(released.message));
+            if is_open && released.deadline <= cx.now {
+                transport.streams.abandon(released.stream, cx);
+                return false;
+            }
+            is_open
+        });
+        if !mem::take(&mut self.needs_stream) {
+            return;
+        }
+        let mut open = BTreeMap::<u64, usize>::new();
+        let streamed = self.in_flight.iter().filter(|(_, it)| it.stream.is_some());
+        let ending = self.released.iter().map(|it| &it.message);
+        for id in streamed.map(|(id, _)| id).chain(ending) {
+            *open.entry(id >> 32).or_default() += 1;
+        }
+        let now = cx.now;
+        for (&id, outgoing) in self.in_flight.iter_mut().filter(|(_, it)| it.due <= now) {
+            let open = open.entry(id >> 32).or_default();
+            if *open < STREAMS_PER_PEER {
+                *open += 1;
+                outgoing.open_stream(id, transport, cx);
+            } else {
+                self.needs_stream = true;
+            }
+        }
     }
 
     /// Fails the messages that `select` accepts, of those to one peer or of all.
@@ -307,12 +354,16 @@ impl Direct {
     fn end(&mut self, id: u64, result: Result<Arc<[u8]>, StreamFailure>, cx: &mut Cx) {
         if let Some(mut outgoing) = self.in_flight.remove(&id) {
             cx.counters.failed_messages += u64::from(result.is_err());
+            let grace = match result {
+                Ok(_) => ack_grace(cx),
+                Err(_) => Duration::ZERO,
+            };
             let outcome = match outgoing.kind {
                 DirectKind::Request { .. } => Outcome::Replied(result),
                 _ => Outcome::Sent(result.map(drop)),
             };
             cx.done(outgoing.command, outcome);
-            release(&mut outgoing, &mut self.released, cx);
+            self.released.extend(outgoing.release(id, grace, cx));
         }
     }
 
@@ -371,9 +422,48 @@ impl Direct {
     }
 }
 
-fn release(outgoing: &mut Outgoing, released: &mut Vec<StreamId>, cx: &mut Cx) {
-    if let Some(stream) = outgoing.stream.take() {
-        released.push(stream);
-        cx.timers.set_earlier(Timer::Direct, cx.now);
+impl Outgoing {
+    fn plan_fallback_to_link(&mut self, cx: &mut Cx) {
+        if self.fits_link {
+            self.link_due = cx.now + fallback_delay(cx);
+            cx.timers.set_earlier(Timer::Direct, self.link_due);
+        }
     }
+
+    /// Starts the message on a stream. Only its first attempt takes one that was kept.
+    fn open_stream(&mut self, id: u64, transport: &mut Transport, cx: &mut Cx) {
+        let role = Role::Direct(id);
+        let is_first = self.attempts == 0 && !self.is_reused;
+        let kept = is_first.then(|| transport.reuse(role.clone(), self.addr, cx));
+        let kept = kept.flatten();
+        self.is_reused = kept.is_some();
+        self.attempts += u32::from(kept.is_none());
+        self.stream = kept.or_else(|| Some(transport.streams.dial(role, self.addr, cx)));
+        self.due = Instant::FAR_FUTURE;
+        cx.counters.messages_resent += u64::from(self.was_sent);
+        self.was_sent = true;
+    }
+
+    /// Gives up the message's stream, which then has `grace` to end by itself.
+    fn release(&mut self, message: u64, grace: Duration, cx: &mut Cx) -> Option<Released> {
+        let stream = self.stream.take()?;
+        let deadline = cx.now + grace;
+        cx.timers.set_earlier(Timer::Direct, deadline);
+        Some(Released {
+            stream,
+            message,
+            deadline,
+        })
+    }
+}
+
+/// Returns how long a message waits for its link or its stream before it tries the other too.
+fn fallback_delay(cx: &Cx) -> Duration {
+    cx.params.probe_timeout * 3 / 2
+}
+
+/// Returns how long the stream of a delivered message waits for its ack, without which it cannot be kept. A reply
+/// can overtake that ack.
+fn ack_grace(cx: &Cx) -> Duration {
+    cx.params.probe_timeout / 8
 }

@@ -60,6 +60,28 @@ pub(crate) struct HopItem<'a> {
     /// An encoded [`Payload`]. Relays forward it even if they cannot decode it.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub(crate) payload: &'a [u8],
+    /// Versions before 0.1.5 omit and ignore this.
+    #[serde(deserialize_with = "trailing", skip_serializing_if = "Option::is_none")]
+    pub(crate) class: Option<Class>,
+}
+
+impl HopItem<'_> {
+    /// Returns true for a direct message whose sender takes a [`DirectAck`](super::Message::DirectAck) beside
+    /// the hop's ack, instead of a [`Payload::Receipt`].
+    pub(crate) const fn takes_receipt_with_ack(&self) -> bool {
+        matches!(self.class, Some(Class::Message | Class::Call))
+    }
+}
+
+/// What an item for one peer is, or is a fragment of. The order of the variants is part of the wire format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Class {
+    /// A direct message.
+    Message,
+    /// A direct message whose ack may wait briefly: a request or a reply.
+    Call,
+    /// The delta of a repair.
+    Delta,
 }
 
 /// A payload on a link. The order of the variants is part of the wire format.

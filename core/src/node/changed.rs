@@ -256,7 +256,7 @@ impl Node {
     /// Broadcasts this node's unsent changes of state, unless the links are congested.
     pub(super) fn flush_state(&mut self) {
         if self.states.has_unsent()
-            && !self.broadcast.is_congested(&self.cx)
+            && !self.broadcast.is_congested(&self.members, &self.cx)
             && let Some(update) = self.states.take_unsent(&self.cx)
         {
             if update.since == LamportTime::ZERO && self.cx.is_running() && self.sends_by_tree() {
@@ -314,7 +314,10 @@ impl Node {
             Role::Sync { purpose, wire } | Role::Identify { purpose, wire, .. } => {
                 self.on_dial_ended(purpose, peer, Some(result.map(|()| wire)));
             }
-            Role::Direct(message) => self.direct.on_result(message, result, &mut self.cx),
+            Role::Direct(message) => {
+                self.direct.on_result(message, result, &mut self.cx);
+                self.direct.open_streams(&mut self.transport, &mut self.cx);
+            }
             Role::Ping { seq, target, .. } => {
                 self.detector.on_stream_ping_done(seq, result.is_ok());
                 if result.is_ok()

@@ -1,17 +1,20 @@
 //! The commands for messages, requests and replies to one member.
 
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
 use crate::action::{CommandId, StreamFailure};
 use crate::context::Phase;
-
+use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::peer::Peer;
 use crate::error::CommandError;
 use crate::event::Request;
 use crate::journal::Input;
 use crate::message::{Direct, DirectKind, Payload};
 use crate::time::Instant;
+use crate::transport::exchange::Closed;
+use crate::transport::kept::{KEPT, may_keep};
 
 impl Node {
     /// Sends a direct message to one member, which delivers it once as
@@ -86,8 +89,11 @@ impl Node {
         if !(kind.is_reply() && cx.phase == Phase::Leaving) {
             cx.check_running()?;
         }
-        self.direct
-            .send(message, members, &self.paths, &mut self.broadcast, cx)
+        let command = self
+            .direct
+            .send(message, members, &self.paths, &mut self.broadcast, cx)?;
+        self.direct.open_streams(&mut self.transport, cx);
+        Ok(command)
     }
 
     /// Gives up a message or request and frees its slot. It ends with [`StreamFailure::Cancelled`], but may
@@ -110,15 +116,49 @@ impl Node {
         }
     }
 
-    /// Handles a message from a link. A refusal is silent; the sender learns the reason from its stream.
-    pub(super) fn on_linked_message(&mut self, message: &Direct<'_>, kind: DirectKind) {
+    /// Handles a message from a link, and returns true if it is accepted. A refusal is silent; the sender learns
+    /// the reason from its stream.
+    ///
+    /// `ack_to` is where the hop's ack goes, if the receipt may travel with it.
+    pub(super) fn on_linked_message(
+        &mut self,
+        message: &Direct<'_>,
+        kind: DirectKind,
+        ack_to: Option<SocketAddr>,
+    ) -> bool {
         let Self { cx, members, .. } = self;
-        if self.direct.receive(message, kind, members, cx).is_ok()
-            && let Some(sender) = members.named(message.from).filter(|it| it.profile.tree)
-        {
+        if self.direct.receive(message, kind, members, cx).is_err() {
+            return false;
+        }
+        if let Some(to) = ack_to {
+            self.broadcast.acks.push_receipt(to, message.id);
+        } else if let Some(sender) = members.named(message.from).filter(|it| it.profile.tree) {
             let peer = Peer::member(&sender.profile, cx);
             let receipt = Payload::Receipt(message.id);
             self.broadcast.send(&peer, &receipt, cx);
+        }
+        true
+    }
+
+    /// Handles a message from a stream, which is kept for the next one if possible.
+    pub(super) fn on_streamed_message(
+        &mut self,
+        stream: StreamWrite,
+        message: &Direct<'_>,
+        kind: DirectKind,
+    ) -> Option<Closed> {
+        let Self { cx, transport, .. } = self;
+        if let Err(fault) = self.direct.receive(message, kind, &self.members, cx) {
+            return transport.refuse_stream_in(stream.wire, stream.id, fault, false, cx);
+        }
+        // The ack carries the lower half of the message's id.
+        let ack = |payload: &[u8]| StreamContent::Ack(message.id as u32, payload.to_vec());
+        if may_keep(cx) {
+            cx.push(Output::Write(stream, ack(KEPT)));
+            transport.keep_stream(stream.id, cx)
+        } else {
+            cx.push(Output::Write(stream, ack(&[])));
+            transport.close_stream(stream.id, Ok(()), cx)
         }
     }
 }

@@ -171,6 +171,8 @@ impl Node {
         self.cx.phase = Phase::Stopped;
         self.transport.streams.abandon_all(&mut self.cx);
         self.transport.close_tunnels(&mut self.cx);
+        self.transport.kept.close_all(&mut self.cx);
+        self.broadcast.acks.release(&mut self.cx);
         for join in self.push_pull.joins.take() {
             self.cx.done(join.id, join.outcome());
         }

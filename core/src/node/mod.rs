@@ -12,7 +12,8 @@
 //! - `updates`: applying membership updates, and passing them on
 //! - `batches`: applying reports and batches, and verifying their verdicts
 //! - `changed`: the consequences of a change
-//! - `replication`: dispatching broadcast payloads, and the steps of a repair
+//! - `replication`: dispatching the payloads of links
+//! - `repair`, `topics`: the steps of a repair, and the data that it compares
 //! - `detours`: searching for paths, and reading what arrives on them
 //! - `merge`, `clocks`: merging a push/pull
 //! - `output`: turning pending outputs into actions
@@ -33,11 +34,13 @@ mod lifecycle;
 mod merge;
 mod output;
 mod receive;
+mod repair;
 mod replay;
 mod replication;
 #[cfg(test)]
 mod tests;
 mod tick;
+mod topics;
 mod updates;
 mod view;
 

@@ -261,6 +261,11 @@ impl Node {
                 let to = Dest::unknown(to, Wire::Native);
                 sent(self.pack(|it| it.lone_packet(to, buf, Message::HopAck(ack), false)))
             }
+            Output::Acks(to) => {
+                let acks = self.broadcast.acks.take_packet(to, &mut self.cx);
+                let to = Dest::unknown(to, Wire::Native);
+                sent(self.pack(|packer| packer.write_acks(to, None, &acks, buf)))
+            }
             Output::Path {
                 to,
                 over_stream,
@@ -346,6 +351,11 @@ impl Node {
             }
         };
         let Self { transport, cx, .. } = self;
+        if let StreamMessage::Direct(direct) | StreamMessage::Call(direct, _) = &message {
+            transport
+                .streams
+                .on_written(to.id, direct.payload.len(), cx);
+        }
         Some(transport.write_message(to, buf, &message, cx))
     }
 
@@ -393,7 +403,7 @@ impl Node {
         }
         self.transport
             .streams
-            .on_sync_written(to.id, buf.len() - start, cx);
+            .on_written(to.id, buf.len() - start, cx);
         self.transport.write_stream(to, buf, start, cx)
     }
 

@@ -1,7 +1,6 @@
 //! Input: passes each message, from a datagram or a stream, to the part that handles it.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 use core::mem;
 use core::net::SocketAddr;
 
@@ -17,8 +16,8 @@ use crate::legacy::{Legacy, answer_versions};
 use crate::membership::Source;
 use crate::membership::same_endpoint;
 use crate::message::{
-    Ack, Direct, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage,
-    StateDelta, StreamMessage,
+    Ack, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage, StateDelta,
+    StreamMessage,
 };
 use crate::probe::Acked;
 use crate::push_pull::identify;
@@ -27,6 +26,7 @@ use crate::secret;
 use crate::time::Instant;
 use crate::transport::envelope::KEY_OFFER_SEQ;
 use crate::transport::exchange::{self, Closed, Progress};
+use crate::transport::kept::KEPT;
 use crate::transport::streams::{IDENTIFY_SEQ, Purpose, Role};
 use crate::wire::Wire;
 use crate::wire::memberlist::{self, Unpacker};
@@ -175,7 +175,7 @@ impl Node {
             Message::Recipient(_) | Message::BatchOffer(_) => {}
             Message::Checksums(checksums) => self.repair.received = Some(*checksums),
             Message::Digest(digest) => self.legacy.digest = Some(*digest),
-            // Older releases send small messages as datagrams. This node does not, so it awaits no ack.
+            // Older releases send small messages as datagrams.
             Message::Direct(message) => {
                 let Self { cx, members, .. } = self;
                 let result = self
@@ -187,7 +187,7 @@ impl Node {
                     cx.push(Output::DirectAck { to, id });
                 }
             }
-            Message::DirectAck(_) => {}
+            Message::DirectAck(id) => self.direct.on_result(*id, Ok(()), &mut self.cx),
             Message::StateDigest(digest) => self.legacy.on_state_digest(
                 digest,
                 self.states.state_digest(&self.members),
@@ -416,6 +416,7 @@ impl Node {
         if self.transport.is_tunnel(id) {
             return self.on_tunnel_input(id, input);
         }
+        self.transport.resume_if_kept(id, input, &mut self.cx);
         let closed = match self.transport.on_stream_input(id, input, &mut self.cx) {
             Progress::Pending => return,
             Progress::Closed(closed) => Some(closed),
@@ -469,18 +470,6 @@ impl Node {
             dialled: false,
         };
         let reply = |content, cx: &mut Cx| cx.push(Output::Write(to, content));
-        // The ack of a direct message carries the lower half of its id.
-        let on_direct = |node: &mut Self, message: Direct<'_>, kind| {
-            let result = node
-                .direct
-                .receive(&message, kind, &node.members, &mut node.cx);
-            result.map(|()| {
-                reply(
-                    StreamContent::Ack(message.id as u32, Vec::new()),
-                    &mut node.cx,
-                )
-            })
-        };
         let ended = match (&role, message) {
             (_, Err(fault)) => Err(fault),
             (_, Ok(message))
@@ -516,12 +505,17 @@ impl Node {
                 Ok(())
             }
             (Role::Inbound, Ok(StreamMessage::Direct(message))) => {
-                on_direct(self, message, DirectKind::Message)
+                return self.on_streamed_message(to, &message, DirectKind::Message);
             }
             (Role::Inbound, Ok(StreamMessage::Call(message, kind))) => {
-                on_direct(self, message, kind)
+                return self.on_streamed_message(to, &message, kind);
             }
-            (Role::Direct(id), Ok(StreamMessage::Ack(ack))) if ack.seq == *id as u32 => Ok(()),
+            (Role::Direct(message), Ok(StreamMessage::Ack(ack))) if ack.seq == *message as u32 => {
+                if ack.payload == KEPT {
+                    return self.transport.keep_stream(id, &mut self.cx);
+                }
+                Ok(())
+            }
             (Role::Inbound, Ok(StreamMessage::Sync(sync))) => {
                 self.merge(&sync, peer, wire, false).map(|()| {
                     self.cx.counters.syncs_answered += 1;

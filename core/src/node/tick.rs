@@ -80,7 +80,7 @@ impl Node {
             Timer::Direct => {
                 self.direct
                     .fall_back_to_links(members, &mut self.broadcast, cx);
-                self.direct.on_timer(streams, cx);
+                self.direct.on_timer(&mut self.transport, cx);
             }
             Timer::State => self.states.expire_states(members, cx),
             Timer::LargeEvent => self.legacy.gateway.sync(members, streams, cx),
@@ -88,8 +88,12 @@ impl Node {
                 self.expire_links();
                 self.flush_state();
             }
+            Timer::Ack => self.broadcast.acks.release(cx),
             Timer::Path => self.paths.on_timer(members, cx),
-            Timer::Tunnel => self.transport.expire_tunnels(cx),
+            Timer::Tunnel => {
+                self.transport.expire_tunnels(cx);
+                self.transport.kept.expire(cx);
+            }
             Timer::Census => self.advance_census(),
             Timer::Gap => self.repair_gaps(),
             Timer::CatchUp => self.catch_up(),

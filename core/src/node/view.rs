@@ -189,7 +189,7 @@ impl Node {
         let lags = |oldest: LamportTime| {
             oldest.after(self.cx.params.event_buffer.div_ceil(2)) <= self.event_time()
         };
-        self.broadcast.is_congested(&self.cx)
+        self.broadcast.is_congested(&self.members, &self.cx)
             || !self.sends_by_tree()
                 && self.alive_count() > 1
                 && self.gossip.oldest_event().is_some_and(lags)

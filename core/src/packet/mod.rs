@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use crate::broadcast::{Content, Transmission};
+use crate::broadcast::{Content, PendingAck, Transmission};
 use crate::context::Cx;
 use crate::context::dest::Dest;
 use crate::coordinates::Coordinates;
@@ -218,17 +218,19 @@ impl Packer<'_> {
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
         match &content {
-            &Content::Hop { target, ref items } => self.lone_packet(
-                to,
-                buf,
-                Message::Hop(Hop {
+            Content::Hop {
+                target,
+                items,
+                acks,
+            } => {
+                let hop = Hop {
                     seq,
-                    target,
+                    target: *target,
                     source: self.cx.addr,
                     items,
-                }),
-                false,
-            ),
+                };
+                self.write_acks(to, Some(Message::Hop(hop)), acks, buf)
+            }
             Content::Legacy { target, items } => {
                 let name = self.cx.name.clone();
                 let ping = Ping {
@@ -255,6 +257,18 @@ impl Packer<'_> {
                 )
             }
         }
+    }
+
+    /// Writes a hop, if there is one, and acks.
+    pub(crate) fn write_acks(
+        &mut self,
+        to: Dest,
+        hop: Option<Message<'_>>,
+        acks: &[PendingAck],
+        buf: &mut Vec<u8>,
+    ) -> Option<SocketAddr> {
+        let acks: Vec<_> = acks.iter().map(|ack| Some(ack.message())).collect();
+        self.filled_packet(to, buf, None, hop, &acks, Fill::Not)
     }
 
     /// Writes a packet with one message and piggybacked gossip.

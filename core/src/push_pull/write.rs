@@ -106,6 +106,12 @@ pub(crate) fn write_state(
         history
             .gossiped
             .delta(&recent, &history.buffer, &mut gossiped);
+        // The first piece of a backlog would only be one more copy.
+        for list in [&mut events, &mut gossiped] {
+            if brief && list.truncated {
+                list.list.clear();
+            }
+        }
         let extension = SyncExtension {
             from: (&cx.name).into(),
             checksums,

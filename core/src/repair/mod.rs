@@ -10,22 +10,35 @@
 //!
 //! B does the same in the other direction. A node that has seen a gap starts with the request. All
 //! messages travel over [links](super::broadcast), so repair needs no streams. This part owns the
-//! timing and the limits; `node/replication.rs` connects it to the data.
+//! timing and the limits; `node/repair.rs` connects it to the data.
+//!
+//! A *backlog* is a difference that takes more than one small delta. A node that receives one offers each piece to
+//! its neighbours on the ring, by sending them a summary, and stops comparing checksums with other peers. A fetch
+//! ends if neighbours supply its data sooner. A site therefore gets its backlog over a slow link about once.
+//!
+//! - `reconcile`: finding the entries that differ
+//! - `fetch`: the transfers in flight, with their sizes and timeouts
 
+mod fetch;
 pub(crate) mod reconcile;
 
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::fetch::MAX_BUDGET;
+use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET};
 use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::message::{Checksums, Topic};
 use crate::time::Instant;
 
-/// Bytes asked for at first. The budget doubles after each truncated delta.
-const MIN_BUDGET: u32 = 32 << 10;
-pub(crate) const MAX_BUDGET: u32 = 512 << 10;
+/// Probe intervals after a piece of a backlog in which the next is expected.
+const BACKLOG_PROBES: u32 = 3;
+
+/// The budget up to which a fetch goes on without progress. Entries that this node cannot apply may come first.
+const FRUITLESS_BUDGET: u32 = 32 << 10;
 
 /// The backoff for each byte of a repair that changed nothing. It holds the cost of a difference
 /// that cannot be repaired, or that is only in flight, to 1 kB/s.
@@ -54,11 +67,8 @@ pub(crate) const GAP_TIMEOUT_PROBES: u32 = 10;
 struct Schedule {
     /// The end of the backoff.
     paused_until: Instant,
-    /// When the request in flight times out.
-    awaited_until: Instant,
-    /// Bytes that the current repair has taken so far.
-    spent: u32,
-    budget: u32,
+    /// When a piece of a backlog last arrived.
+    backlog_at: Option<Instant>,
     /// Fruitless repairs since the last progress or matching checksum. The first ones back off briefly,
     /// because the peer may simply have been behind.
     streak: u8,
@@ -70,6 +80,46 @@ struct Schedule {
     stuck_until: Instant,
 }
 
+impl Schedule {
+    fn has_received_backlog(&self, probes: u32, cx: &Cx) -> bool {
+        let is_recent = |at| cx.now < at + cx.params.probe_interval * probes;
+        self.backlog_at.is_some_and(is_recent)
+    }
+
+    fn on_progress(&mut self) {
+        self.streak = 0;
+        self.fruitless = 0;
+        self.stuck_until = Instant::ZERO;
+    }
+
+    /// Backs off after a delta of `bytes` that changed nothing. `spent` is what led to it.
+    fn on_no_progress(&mut self, spent: u32, bytes: usize, cx: &Cx) {
+        let backoff = BACKOFF_PER_BYTE * spent.saturating_add(bytes as u32);
+        self.streak = MAX_BACKOFF_PROBES.min(self.streak + 1);
+        let longest = cx.params.probe_interval * self.streak.into();
+        self.paused_until = cx.now + backoff.min(longest);
+        let [own, theirs, _] = self.difference;
+        // After an empty delta this node may be ahead, and its peers need its checksum to find out.
+        let is_behind = own != theirs && bytes > 0;
+        self.fruitless = self.fruitless.saturating_add(is_behind.into());
+        if let Some(doublings) = self.fruitless.checked_sub(STUCK_REPAIRS) {
+            let intervals = 1 << doublings.min(MAX_STUCK_DOUBLINGS);
+            self.stuck_until = cx.now + cx.params.push_pull_interval * intervals;
+        }
+    }
+}
+
+/// A delta that has been applied.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Applied {
+    pub(crate) bytes: usize,
+    pub(crate) is_truncated: bool,
+    /// Whether it has changed this node's data.
+    pub(crate) is_progress: bool,
+    /// Whether this node already had most of it.
+    pub(crate) is_mostly_known: bool,
+}
+
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Repair {
     /// The checksums that precede the ping or ack in the packet being read.
@@ -77,15 +127,17 @@ pub(crate) struct Repair {
     agreed_until: Instant,
     topics: [Schedule; Topic::COMPARED.len()],
     serving_until: Instant,
+    fetches: Fetches,
 }
 
 impl Repair {
-    /// Returns the checksums to send with a probe: zero for topics that are backing off.
+    /// Returns the checksums to send with a probe: zero for topics that are backing off, or receiving a backlog.
     #[inline]
     pub(crate) fn advertise(&self, mut own: Checksums, cx: &Cx) -> Checksums {
         for (checksum, schedule) in own.topics.iter_mut().zip(&self.topics) {
             let stuck = cx.now < schedule.stuck_until && *checksum == schedule.difference[0];
-            if stuck || cx.now < schedule.paused_until {
+            let is_receiving = schedule.has_received_backlog(BACKLOG_PROBES, cx);
+            if stuck || is_receiving || cx.now < schedule.paused_until {
                 *checksum = 0;
             }
         }
@@ -135,58 +187,106 @@ impl Repair {
         cx.now < self.agreed_until
     }
 
-    /// Returns true if a request of this topic is in flight.
+    /// Returns true if a fetch of this topic is in flight.
     pub(crate) fn is_awaiting(&self, topic: Topic, cx: &Cx) -> bool {
-        cx.now < self.topics[topic as usize].awaited_until
+        self.fetches.in_flight(topic, cx) > 0
+    }
+
+    /// Returns true if a backlog of this topic is arriving.
+    pub(crate) fn is_receiving_backlog(&self, topic: Topic, cx: &Cx) -> bool {
+        self.topics[topic as usize].has_received_backlog(BACKLOG_PROBES, cx)
+    }
+
+    /// Returns true if gaps may be given up. Their events may otherwise be further back in a backlog.
+    pub(crate) fn may_give_up_gaps(&self, cx: &Cx) -> bool {
+        !self.topics[Topic::Events as usize].has_received_backlog(GAP_TIMEOUT_PROBES, cx)
     }
 
     /// Returns true if a peer's summary may be answered with a request.
-    pub(crate) fn may_request(&self, topic: Topic, cx: &Cx) -> bool {
-        !self.is_awaiting(topic, cx) && cx.now >= self.topics[topic as usize].paused_until
+    pub(crate) fn may_request(
+        &self,
+        topic: Topic,
+        peer: SocketAddr,
+        is_neighbour: impl FnOnce() -> bool,
+        cx: &Cx,
+    ) -> bool {
+        if self.fetches.awaits_summary(topic, peer) {
+            return true;
+        }
+        let in_flight = self.fetches.in_flight(topic, cx);
+        let is_paused = cx.now < self.topics[topic as usize].paused_until;
+        if in_flight == 0 && !is_paused && !self.is_receiving_backlog(topic, cx) {
+            return true;
+        }
+        topic != Topic::Members
+            && in_flight < MAX_FETCHES
+            && !self.fetches.awaits_delta(topic, peer, cx)
+            && is_neighbour()
     }
 
-    /// Records a request that has cost `bytes` so far, and returns its budget.
-    pub(crate) fn begin(&mut self, topic: Topic, bytes: usize, cx: &Cx) -> u32 {
-        let schedule = &mut self.topics[topic as usize];
-        schedule.awaited_until = cx.now + cx.params.probe_timeout;
-        schedule.spent = bytes as u32;
-        match topic {
-            // Mass failures are only recognised as a partition if they are merged at once.
-            Topic::Members => MAX_BUDGET,
-            // Taking it means that a timeout starts over with the smallest budget.
-            _ => core::mem::take(&mut schedule.budget).clamp(MIN_BUDGET, MAX_BUDGET),
-        }
+    /// Returns how many entries a request to a peer may list.
+    pub(crate) fn max_listed(&self, topic: Topic, peer: SocketAddr) -> usize {
+        self.fetches.max_listed(topic, peer)
     }
 
-    /// Records a delta of `bytes` that brought something new.
-    pub(crate) fn on_progress(&mut self, topic: Topic, bytes: usize) {
-        let schedule = &mut self.topics[topic as usize];
-        schedule.awaited_until = Instant::ZERO;
-        schedule.streak = 0;
-        schedule.fruitless = 0;
-        schedule.stuck_until = Instant::ZERO;
-        schedule.budget = (bytes as u32).saturating_mul(2);
+    /// Records a request that has cost `bytes` so far, and returns its budget. It `is_partial` if it leaves out
+    /// buckets that differ.
+    pub(crate) fn begin(
+        &mut self,
+        topic: Topic,
+        peer: SocketAddr,
+        bytes: usize,
+        is_partial: bool,
+        cx: &Cx,
+    ) -> u32 {
+        self.fetches.begin(topic, peer, bytes, is_partial, cx)
     }
 
-    /// Records a delta of `bytes` that changed nothing, and backs off.
-    pub(crate) fn on_no_progress(&mut self, topic: Topic, bytes: usize, cx: &Cx) {
+    /// Ends a fetch because the peer's summary shows no difference.
+    pub(crate) fn on_equal_summary(&mut self, topic: Topic, peer: SocketAddr) {
+        self.fetches.remove(topic, peer);
+    }
+
+    /// Notes that a delta or a fragment of one has arrived from a peer.
+    pub(crate) fn on_fragment(&mut self, peer: SocketAddr, cx: &Cx) {
+        self.fetches.on_fragment(peer, cx);
+    }
+
+    /// Records a delta, and returns true if its sender is to be asked for more.
+    pub(crate) fn on_delta(
+        &mut self,
+        topic: Topic,
+        peer: SocketAddr,
+        delta: Applied,
+        cx: &Cx,
+    ) -> bool {
+        let ended = self.fetches.on_delta(topic, peer);
+        let has_more = delta.is_truncated || ended.is_some_and(|it| it.is_partial);
+        // Without a fetch, this is the late answer to a request that has been sent to another peer.
+        let is_overtaken = ended.is_none_or(|it| it.is_overtaken);
         let schedule = &mut self.topics[topic as usize];
-        let backoff = BACKOFF_PER_BYTE * schedule.spent.saturating_add(bytes as u32);
-        // Requests that timed out are answered late, with copies of a delta that has been applied.
-        if core::mem::take(&mut schedule.awaited_until) == Instant::ZERO {
-            return;
+        let is_worthwhile = if delta.is_progress {
+            schedule.on_progress();
+            if topic != Topic::Members && (has_more || delta.bytes >= MIN_BUDGET as usize) {
+                schedule.backlog_at = Some(cx.now);
+            }
+            self.fetches.overtake(topic);
+            !(is_overtaken && delta.is_mostly_known)
+        } else {
+            let may_grow = ended.is_some_and(|it| it.budget < FRUITLESS_BUDGET);
+            delta.is_truncated && may_grow && !is_overtaken
+        };
+        let goes_on = has_more && is_worthwhile && self.fetches.in_flight(topic, cx) < MAX_FETCHES;
+        if goes_on {
+            self.fetches.resume(topic, peer, ended, delta.bytes, cx);
+        } else if let Some(fetch) = ended
+            && !delta.is_progress
+            && !is_overtaken
+            && !schedule.has_received_backlog(BACKLOG_PROBES, cx)
+        {
+            schedule.on_no_progress(fetch.spent, delta.bytes, cx);
         }
-        schedule.streak = MAX_BACKOFF_PROBES.min(schedule.streak + 1);
-        let longest = cx.params.probe_interval * schedule.streak.into();
-        schedule.paused_until = cx.now + backoff.min(longest);
-        let [own, theirs, _] = schedule.difference;
-        // After an empty delta this node may be ahead, and its peers need its checksum to find out.
-        let is_behind = own != theirs && bytes > 0;
-        schedule.fruitless = schedule.fruitless.saturating_add(is_behind.into());
-        if let Some(doublings) = schedule.fruitless.checked_sub(STUCK_REPAIRS) {
-            let intervals = 1 << doublings.min(MAX_STUCK_DOUBLINGS);
-            schedule.stuck_until = cx.now + cx.params.push_pull_interval * intervals;
-        }
+        goes_on
     }
 
     /// Takes a token for a message that makes this node scan its data. False if there is none.
@@ -222,9 +322,9 @@ mod tests {
 
     /// Completes a large repair that changes nothing, and returns its backoff in probe intervals.
     fn backoff(repair: &mut Repair, cx: &Cx) -> u32 {
-        repair.begin(Topic::Members, 20_000, cx);
-        repair.on_no_progress(Topic::Members, 0, cx);
-        let pause = repair.topics[Topic::Members as usize].paused_until;
+        let schedule = &mut repair.topics[Topic::Members as usize];
+        schedule.on_no_progress(20_000, 0, cx);
+        let pause = schedule.paused_until;
         pause
             .since(cx.now)
             .div_duration_f32(cx.params.probe_interval) as u32
@@ -237,7 +337,7 @@ mod tests {
         let backoffs = [(); 6].map(|()| backoff(&mut repair, &cx));
         assert_eq!(backoffs, [1, 2, 3, 4, 5, 5]);
 
-        repair.on_progress(Topic::Members, 100);
+        repair.topics[Topic::Members as usize].on_progress();
         assert_eq!([(); 2].map(|()| backoff(&mut repair, &cx)), [1, 2]);
 
         let checksums = |sum| Checksums {

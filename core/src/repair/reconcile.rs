@@ -14,9 +14,6 @@ use crate::wire::native::{self, append_item};
 /// Buckets in a summary, so that it fits in one packet.
 const MAX_BUCKETS: usize = 512;
 
-/// Entries that a request lists, roughly, so that it fits in a link's queue.
-const MAX_LISTED: usize = 32_768;
-
 /// The version of an entry. Its meaning is up to the data set; an absent entry has `(0, 0)`.
 pub(crate) type Version = (u64, u64);
 
@@ -74,6 +71,9 @@ pub(crate) struct Request {
     entries: Vec<Entry>,
     /// A Lamport time before which the requester needs no history.
     pub(crate) since: u64,
+    /// Whether more buckets differ than are requested. Only the requester knows this.
+    #[serde(skip)]
+    pub(crate) is_partial: bool,
 }
 
 impl Request {
@@ -91,13 +91,17 @@ impl Request {
         Self {
             buckets: vec![u8::MAX],
             entries,
-            since: 0,
+            ..Self::default()
         }
     }
 
-    /// Requests the buckets in which `entries` differ from a peer's summary. Returns `None` if
-    /// there are none, or if the summary is malformed.
-    pub(crate) fn comparing(mut entries: Vec<Entry>, summary: &[u8]) -> Option<Self> {
+    /// Requests the buckets in which `entries` differ from a peer's summary, and lists about `max_listed` entries
+    /// at most. Returns `None` if there are none, or if the summary is malformed.
+    pub(crate) fn comparing(
+        mut entries: Vec<Entry>,
+        summary: &[u8],
+        max_listed: usize,
+    ) -> Option<Self> {
         let (salt, theirs) = summary.split_first_chunk()?;
         let theirs = theirs.as_chunks::<2>().0;
         if !(8..=MAX_BUCKETS).contains(&theirs.len()) || !theirs.len().is_multiple_of(8) {
@@ -109,12 +113,14 @@ impl Request {
         let own: Vec<_> = bucket_hashes(&entries, count, salt).collect();
         // A large set is repaired piece by piece. The salt gives every bucket its turn.
         let order = (0..count).map(|index| (index + salt as usize % count) % count);
-        let differing = order.filter(|&index| own[index] != theirs[index]);
-        for index in differing.take(1 + count * MAX_LISTED / entries.len().max(1)) {
+        let mut differing = order.filter(|&index| own[index] != theirs[index]);
+        let most = 1 + count * max_listed / entries.len().max(1);
+        for index in differing.by_ref().take(most) {
             buckets[index / 8] |= 1 << (index % 8);
         }
         let request = Self {
             buckets,
+            is_partial: differing.next().is_some(),
             ..Self::default()
         };
         entries.retain(|entry| request.covers(entry.key));
@@ -181,6 +187,8 @@ mod tests {
 
     use super::*;
 
+    const MAX_LISTED: usize = 32_768;
+
     fn entries(count: u64) -> Vec<Entry> {
         let entry = |n: u64| Entry {
             key: xxh3_64(&n.to_le_bytes()),
@@ -193,7 +201,10 @@ mod tests {
     fn equal_sets_need_no_request() {
         for count in [0, 1, 1000] {
             let summary = summarize(&entries(count), 7);
-            assert_eq!(Request::comparing(entries(count), &summary), None);
+            assert_eq!(
+                Request::comparing(entries(count), &summary, MAX_LISTED),
+                None
+            );
         }
     }
 
@@ -201,8 +212,9 @@ mod tests {
     fn a_request_for_a_large_set_is_bounded_and_covers_other_buckets_with_another_salt() {
         let [first, second] = [0, 256].map(|salt| {
             let summary = summarize(&entries(30_000), salt);
-            Request::comparing(entries(150_000), &summary).unwrap()
+            Request::comparing(entries(150_000), &summary, MAX_LISTED).unwrap()
         });
+        assert!(first.is_partial);
         assert!(first.entries.len() < MAX_LISTED * 11 / 10);
         assert!(first.entries.iter().all(|it| !second.covers(it.key)));
     }
@@ -212,7 +224,7 @@ mod tests {
         let mut newer = entries(10_000);
         newer[5].version = (2, 0);
         let summary = summarize(&newer, 7);
-        let request = Request::comparing(entries(9_999), &summary)
+        let request = Request::comparing(entries(9_999), &summary, MAX_LISTED)
             .unwrap()
             .encode();
         assert!(summary.len() + request.len() < 2000);

@@ -84,7 +84,7 @@ impl Transport {
     }
 
     /// Queues the request of an outbound stream.
-    fn request(&mut self, id: StreamId, role: Role, cx: &mut Cx) -> Option<Closed> {
+    pub(super) fn request(&mut self, id: StreamId, role: Role, cx: &mut Cx) -> Option<Closed> {
         let stream = self.streams.get(id);
         let key = stream.map_or(0, |it| self.envelope.key_for(it.peer));
         let (wire, content) = match role {

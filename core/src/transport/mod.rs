@@ -5,12 +5,14 @@
 //! - `receive`: accepting and counting datagrams
 //! - `writer`: filling packets
 //! - `streams`, `exchange`: the open streams, and the life cycle of each
+//! - `kept`: idle streams between two direct messages
 //! - `tunnels`: streams that carry datagrams
 //! - `frame`: writing messages to streams
 
 pub(crate) mod envelope;
 pub(crate) mod exchange;
 pub(crate) mod frame;
+pub(crate) mod kept;
 mod peer_keys;
 mod receive;
 pub(crate) mod streams;
@@ -22,6 +24,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use self::envelope::Envelope;
+use self::kept::Kept;
 use self::streams::Streams;
 use self::tunnels::Tunnels;
 use crate::rng::Rng;
@@ -37,6 +40,7 @@ pub(crate) struct Transport {
     #[serde(skip)]
     pub(crate) scratch: Vec<u8>,
     pub(crate) streams: Streams,
+    pub(crate) kept: Kept,
     tunnels: Tunnels,
     /// Decompresses packets in memberlist's format.
     #[serde(skip, default = "Unpacker::new")]
@@ -51,6 +55,7 @@ impl Transport {
             envelope: Envelope::new(label, nonces),
             scratch: Vec::new(),
             streams: Streams::default(),
+            kept: Kept::default(),
             tunnels: Tunnels::new(),
             unpacker: Unpacker::new(),
             compressor: Compressor::new(),

@@ -113,6 +113,13 @@ impl Streams {
     }
 
     fn add(&mut self, role: Role, peer: SocketAddr, cx: &mut Cx) -> StreamId {
+        let id = self.take_id();
+        self.insert(id, role, peer, cx);
+        id
+    }
+
+    /// Starts an exchange on a stream that has an id.
+    pub(super) fn insert(&mut self, id: StreamId, role: Role, peer: SocketAddr, cx: &mut Cx) {
         let timeout = match role {
             Role::Identify { .. }
             | Role::Sync {
@@ -122,12 +129,10 @@ impl Streams {
             _ => Duration::MAX,
         };
         let deadline = cx.now + cx.params.stream_timeout.min(timeout);
-        let id = self.next;
-        self.next += 1;
         self.inbound += usize::from(role == Role::Inbound);
-        self.by_deadline.insert((deadline, id));
+        self.by_deadline.insert((deadline, id.0));
         self.open.insert(
-            id,
+            id.0,
             Stream {
                 role,
                 peer,
@@ -138,7 +143,6 @@ impl Streams {
             },
         );
         self.watch(cx);
-        StreamId(id)
     }
 
     /// Registers an inbound stream. The caller has checked [`is_full`](Self::is_full).
@@ -151,7 +155,7 @@ impl Streams {
         self.dialled_syncs == 1
     }
 
-    /// Allocates the id of a stream that is not kept here.
+    /// Allocates the id of a stream.
     pub(super) const fn take_id(&mut self) -> StreamId {
         self.next += 1;
         StreamId(self.next - 1)
@@ -235,9 +239,9 @@ impl Streams {
         }
     }
 
-    /// Leaves time for a push/pull's request of `len` bytes. Only the peer sees its progress, and closes
+    /// Leaves time for a request of `len` bytes. Only the peer sees its progress, and closes
     /// the stream if that is too slow.
-    pub(crate) fn on_sync_written(&mut self, id: StreamId, len: usize, cx: &mut Cx) {
+    pub(crate) fn on_written(&mut self, id: StreamId, len: usize, cx: &mut Cx) {
         if let Some(stream) = self.get(id) {
             let needed = cx.now + transfer_time(len) + cx.params.stream_timeout / 2;
             self.set_deadline(id, stream.deadline.max(needed), cx);

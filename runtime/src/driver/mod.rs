@@ -111,7 +111,7 @@ impl Driver {
     }
 
     /// Returns the time of the current wake-up.
-    fn now(&self) -> Instant {
+    pub(crate) fn now(&self) -> Instant {
         self.dispatcher.now
     }
 

@@ -12,6 +12,7 @@ use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::task::Poll;
+use std::time::Duration;
 
 use futures_lite::future::or;
 use tracing::{Instrument as _, debug};
@@ -36,6 +37,9 @@ const TURNS: usize = 64;
 
 /// Inputs handled before the loop yields to other tasks.
 const SHARE: usize = 64;
+
+/// A timer that fires within this time is not moved to a later deadline.
+const IMMINENT: Duration = Duration::from_millis(50);
 
 /// The maximum size of a datagram.
 const MAX_DATAGRAM: usize = 65_536;
@@ -113,10 +117,10 @@ impl<R: Runtime> EventLoop<R> {
         let mut armed = None;
         let mut taken = 0;
         while let Some(deadline) = self.drain() {
-            if armed != Some(deadline) {
+            if armed.is_none_or(|armed| self.must_rearm(armed, deadline)) {
                 self.timer.set(self.driver.clock().to_system(deadline));
+                armed = Some(deadline);
             }
-            armed = Some(deadline);
             if taken >= SHARE {
                 // Under constant input, `wait` never yields. The node is drained here, so yielding
                 // delays no output.
@@ -159,6 +163,12 @@ impl<R: Runtime> EventLoop<R> {
         self.streams.shutdown().await;
         self.datagrams.close().await;
         self.driver.finish_files().await;
+    }
+
+    /// Returns true unless the timer is `armed` for `deadline`, or for an earlier time that is about to pass. Each
+    /// request sets and clears a timeout, and one needless wake-up is cheaper than moving the timer for all of them.
+    fn must_rearm(&self, armed: serf_core::Instant, deadline: serf_core::Instant) -> bool {
+        deadline < armed || (deadline > armed && armed > self.driver.now() + IMMINENT)
     }
 
     /// Waits for the next input. Ready sources are preferred in this order.

@@ -34,7 +34,7 @@ pub(crate) struct Streams<R: Runtime> {
     /// The number of tasks at which connections are refused. It includes closed streams that are
     /// still flushing.
     max_tasks: usize,
-    /// Bytes that the node may write to one stream.
+    /// Bytes that the node may write to one stream before its task has taken them all.
     max_written: usize,
     /// How long a socket may accept no bytes.
     write_timeout: Duration,
@@ -45,7 +45,7 @@ struct Open {
     writes: Sender<Vec<u8>>,
     /// Signals the task to close the stream without flushing.
     abort: Sender<()>,
-    /// The total bytes queued for writing, which also bounds the backlog.
+    /// The bytes queued since the queue was last empty, which bounds the backlog.
     written: usize,
 }
 
@@ -116,6 +116,9 @@ impl<R: Runtime> Streams<R> {
         let Some(stream) = self.open.get_mut(&id) else {
             return;
         };
+        if stream.writes.is_empty() {
+            stream.written = 0;
+        }
         stream.written = stream.written.saturating_add(bytes.len());
         if stream.written > self.max_written {
             driver.counters.overflowed_streams += 1;

@@ -258,7 +258,8 @@ fn arbitrary_payloads_do_not_stop_a_node() {
             &HopItem {
                 span,
                 members,
-                payload: &payload
+                payload: &payload,
+                class: None,
             }
         ));
         let target = cluster.nodes[0].local().profile.id as u32;

@@ -4,7 +4,7 @@ use super::*;
 use crate::context::Cx;
 use crate::message::{Checksums, Clocks, Topic};
 use crate::push_pull::arrival::Arrival;
-use crate::repair::Repair;
+use crate::repair::{Applied, Repair};
 use crate::wire::native::read_packet;
 use crate::{Counters, LamportTime, QueryParams, Wires};
 
@@ -141,17 +141,27 @@ fn late_copies_of_a_delta_and_empty_ones_do_not_suspend_repair() {
         let mut topics = repair.compare(checksums(1), checksums(2), &cx);
         topics.any(|topic| topic == Topic::Events)
     };
-    repair.begin(Topic::Events, 0, &cx);
-    repair.on_progress(Topic::Events, 0);
+    let request = |repair: &mut Repair| repair.begin(Topic::Events, addr(1), 0, false, &cx);
+    let answer = |repair: &mut Repair, bytes, is_progress| {
+        let delta = Applied {
+            bytes,
+            is_truncated: false,
+            is_progress,
+            is_mostly_known: false,
+        };
+        repair.on_delta(Topic::Events, addr(1), delta, &cx);
+    };
+    request(&mut repair);
+    answer(&mut repair, 100, true);
     assert!(differs(&mut repair));
     for _ in 0..10 {
-        repair.on_no_progress(Topic::Events, 100, &cx);
+        answer(&mut repair, 100, false);
     }
     assert!(differs(&mut repair));
     for (bytes, continues) in [(0, true), (100, false)] {
         for _ in 0..3 {
-            repair.begin(Topic::Events, 0, &cx);
-            repair.on_no_progress(Topic::Events, bytes, &cx);
+            request(&mut repair);
+            answer(&mut repair, bytes, false);
         }
         assert_eq!(differs(&mut repair), continues);
     }

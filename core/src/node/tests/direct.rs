@@ -9,14 +9,14 @@ use crate::{Cause, CommandError, Request, SizeError, Wires};
 
 impl Cluster {
     /// Sends a message from `from` to `to`. The payload's first byte identifies it.
-    fn send_to(&mut self, from: usize, to: usize, payload: &[u8]) {
+    pub(super) fn send_to(&mut self, from: usize, to: usize, payload: &[u8]) {
         let now = self.now;
         let begun = self.nodes[from].send(&name(to), payload, now);
         begun.expect("the member is there");
     }
 
     /// Returns the senders and first bytes of the messages that a node received.
-    fn messages_at(&self, at: usize) -> Vec<(Name, u8)> {
+    pub(super) fn messages_at(&self, at: usize) -> Vec<(Name, u8)> {
         let message = |(n, event): &(usize, Event)| match event {
             Event::Message { from, payload } if *n == at => Some((from.clone(), payload[0])),
             _ => None,
@@ -25,7 +25,7 @@ impl Cluster {
     }
 
     /// Returns the outcomes of a node's messages.
-    fn sent_by(&self, n: usize) -> Vec<Result<(), StreamFailure>> {
+    pub(super) fn sent_by(&self, n: usize) -> Vec<Result<(), StreamFailure>> {
         let ends = self.outcomes.iter().filter(|(by, _)| *by == n);
         let sent = |(_, outcome): &(usize, Outcome)| match outcome {
             Outcome::Sent(result) => Some(*result),
@@ -284,7 +284,7 @@ fn a_stream_that_is_reset_is_retried_three_times() {
 }
 
 impl Cluster {
-    fn request(&mut self, from: usize, to: usize, payload: &[u8], timeout: Duration) {
+    pub(super) fn request(&mut self, from: usize, to: usize, payload: &[u8], timeout: Duration) {
         self.nodes[from]
             .request(&name(to), payload, timeout, self.now)
             .unwrap();
@@ -299,7 +299,7 @@ impl Cluster {
         requests.collect()
     }
 
-    fn echo_requests(&mut self) {
+    pub(super) fn echo_requests(&mut self) {
         for (at, request) in self.take_requests() {
             self.nodes[at]
                 .reply(&request, Some(&request.payload), self.now)
@@ -308,7 +308,7 @@ impl Cluster {
     }
 
     /// Takes the outcomes of requests, with the size of each reply.
-    fn take_replies(&mut self) -> Vec<Result<usize, StreamFailure>> {
+    pub(super) fn take_replies(&mut self) -> Vec<Result<usize, StreamFailure>> {
         let replies = self
             .outcomes
             .drain(..)

@@ -29,6 +29,7 @@ mod queries;
 mod reconnects;
 mod recovery;
 mod refusals;
+mod requests;
 mod restarts;
 mod states;
 mod unknown_peers;

@@ -44,7 +44,7 @@
 //! | 16 | digest | members, events, since, until |
 //! | 17 | indirect dial | as in an indirect ping |
 //! | 18 | direct | id, target, sender's name, payload |
-//! | 19 | direct ack | id of the received message; on streams, an ack with the id's lower half |
+//! | 19 | direct ack | id of the received message; on streams, an ack with the id's lower half, and a payload of 1 if the stream stays open |
 //! | 20 | state digest | name, digest |
 //! | 21 | state | of a member: name, generation, since, up to, list of changes; on streams, a list of these |
 //! | 22 | state versions | on streams only: a list of name, generation, up to |
@@ -54,7 +54,7 @@
 //! | 27 | batch | on streams only: a packet of any length |
 //! | 28 | batch offer | name of the member with many updates |
 //! | 29 | batch request | on streams only: a Bloom filter; the response is a batch of the updates that are not in it |
-//! | 30 | hop | seq (u32), target (u32), source address, list of span, members, payload; see `message/broadcast.rs` |
+//! | 30 | hop | seq (u32), target (u32), source address, list of span, members, payload and an optional class; see `message/broadcast.rs` |
 //! | 31 | hop ack | seq (u32), partial |
 //! | 32 | checksums | one for each topic of repair, then the query clock |
 //! | 33 | call | on streams only: as in direct, then 1 and a timeout (request), or 2, the request's id and whether it was handled (reply) |

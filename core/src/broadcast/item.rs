@@ -1,0 +1,81 @@
+//! What a link queues: a payload, or a fragment of one, with the range that its receiver has to cover.
+
+use alloc::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::ring::Sector;
+use crate::action::CommandId;
+use crate::message::{Class, Topic};
+use crate::time::Instant;
+
+/// The size of a subtree that may be left to repair when there are no links to spare.
+const FEW_MEMBERS: u32 = 64;
+
+/// A payload on its way to a peer.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Item {
+    pub(crate) payload: Arc<[u8]>,
+    /// An upper bound on the bytes that it takes in a packet.
+    pub(super) size: usize,
+    /// The ring positions after its own that the peer has to cover, and the members known there.
+    pub(super) span: u64,
+    pub(super) members: u32,
+    /// The command that waits for this item.
+    pub(super) command: Option<CommandId>,
+    /// The topic, if this is a repair delta or a fragment of one.
+    pub(super) delta: Option<Topic>,
+    pub(super) class: Option<Class>,
+    pub(super) created: Instant,
+    pub(super) attempts: u8,
+    /// The packet that carried it last, once it has been sent.
+    pub(super) seq: u32,
+    /// Whether it bypasses a relay.
+    pub(super) is_detour: bool,
+    /// Whether its receiver is close on the ring, and so probably on this side of a partition.
+    pub(super) is_near: bool,
+}
+
+impl Item {
+    pub(super) const fn new(payload: Arc<[u8]>, size: usize, created: Instant) -> Self {
+        Self {
+            payload,
+            size,
+            span: 0,
+            members: 0,
+            command: None,
+            delta: None,
+            class: None,
+            created,
+            attempts: 0,
+            seq: 0,
+            is_detour: false,
+            is_near: false,
+        }
+    }
+
+    /// Returns true for a copy that bypasses a relay and covers few, distant members. Behind a partition there is
+    /// one for every unreachable member.
+    pub(super) const fn is_expendable(&self) -> bool {
+        self.is_detour && !self.is_near && self.members < FEW_MEMBERS
+    }
+
+    /// Removes the range that the peer at `position` has to cover from this item, and returns it.
+    pub(super) fn reclaim(&mut self, position: u64) -> Option<(Self, Sector)> {
+        if self.members == 0 {
+            return None;
+        }
+        let sector = Sector {
+            after: position,
+            span: self.span,
+        };
+        self.span = 0;
+        self.members = 0;
+        let copy = Self {
+            attempts: 0,
+            is_detour: true,
+            ..self.clone()
+        };
+        Some((copy, sector))
+    }
+}

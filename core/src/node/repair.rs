@@ -1,0 +1,270 @@
+//! The steps of [`repair`](crate::repair): comparing checksums, asking for gaps, and answering peers.
+
+use alloc::vec::Vec;
+
+use super::Node;
+use crate::context::peer::Peer;
+use crate::context::timers::Timer;
+use crate::membership::table::record::{Record, State};
+use crate::message::{Checksums, Payload, RepairMessage, RepairStep, SyncExtension, Topic};
+use crate::repair::reconcile::{Request, summarize};
+use crate::repair::{Applied, GAP_TIMEOUT_PROBES, MAX_BUDGET, gap_delay, watch_gaps};
+use crate::wire::native::Items;
+
+impl Node {
+    /// Returns the checksums for a ping or an ack; `None` if this node takes no part in repair.
+    #[inline]
+    pub(super) fn advertised_checksums(&mut self) -> Option<Checksums> {
+        let own = self.compared_checksums()?;
+        Some(self.repair.advertise(own, &self.cx))
+    }
+
+    #[inline]
+    fn compared_checksums(&mut self) -> Option<Checksums> {
+        let enabled = self.cx.tree && !self.cx.params.push_pull_interval.is_zero();
+        if !enabled || !self.events.buffer.has_joined() {
+            return None;
+        }
+        let mut own = self.checksums();
+        if !self.cx.is_running() || self.batcher.is_unsettled(&self.cx) {
+            own.topics[Topic::Members as usize] = 0;
+        }
+        Some(own)
+    }
+
+    /// Sends a summary of each topic that differs. `peer` looks the member up, which is seldom needed.
+    /// Returns true if the members differ.
+    #[inline]
+    pub(super) fn on_checksums(
+        &mut self,
+        theirs: Checksums,
+        peer: impl Fn(&Self) -> Option<&Record>,
+    ) -> bool {
+        let Some(own) = self.compared_checksums() else {
+            return false;
+        };
+        if theirs.query_clock > own.query_clock && peer(self).is_some() {
+            let _ = self.queries.clock.witness(theirs.query_clock.before(1));
+        }
+        let mut members_differ = false;
+        for topic in self.repair.compare(own, theirs, &self.cx) {
+            members_differ |= topic == Topic::Members;
+            if let Some(peer) = self.repair_peer(peer(self)) {
+                self.send_summary(&peer, topic);
+            }
+        }
+        members_differ
+    }
+
+    /// Schedules a repair of the members, from a refutation until local health has recovered. The node may
+    /// miss the batches that end a partition, and its next probe may be many intervals away.
+    pub(super) fn plan_catch_up(&mut self) {
+        if self.detector.health() > 0 && self.uses_batches() {
+            let at = self.cx.now + self.cx.params.probe_interval;
+            self.cx.timers.set_earlier(Timer::CatchUp, at);
+        }
+    }
+
+    /// Asks a random peer for a summary of its members, unless their checksum has matched a peer's.
+    pub(super) fn catch_up(&mut self) {
+        if self.repair.last_members_checksum() != self.checksums().topics[Topic::Members as usize]
+            && let Some(peer) = self.random_repair_peer()
+        {
+            self.send_repair(&peer, Topic::Members, RepairStep::Continue, &[]);
+            self.plan_catch_up();
+        }
+    }
+
+    /// Repairs, in both directions, what still differs after a push/pull that this node started.
+    pub(super) fn repair_after_sync(&mut self, theirs: &SyncExtension<'_>) {
+        let own = self.checksums();
+        let mut checksums = theirs.checksums;
+        checksums.topics[Topic::Members as usize] = 0;
+        for topic in self.repair.compare(own, checksums, &self.cx) {
+            if let Some(peer) = self.repair_peer(self.members.named(theirs.from)) {
+                self.send_summary(&peer, topic);
+                self.send_repair(&peer, topic, RepairStep::Continue, &[]);
+            }
+        }
+    }
+
+    /// Asks a peer for the gaps that retransmission has not closed, and gives up old ones.
+    pub(super) fn repair_gaps(&mut self) {
+        let age = gap_delay(&self.cx);
+        let now = self.cx.now;
+        let timeout = self.cx.params.probe_interval * GAP_TIMEOUT_PROBES;
+        if self.repair.may_give_up_gaps(&self.cx) {
+            self.events.log.expire(timeout, now);
+        }
+        self.deliver_events();
+        let events = self.events.log.gaps(age, now);
+        let states = self.states.gaps(age, timeout, &self.members, now);
+        for (topic, gaps) in [(Topic::Events, events), (Topic::State, states)] {
+            if gaps.is_empty() || self.repair.is_awaiting(topic, &self.cx) {
+                continue;
+            }
+            let peer = if self.repair.is_receiving_backlog(topic, &self.cx) {
+                self.random_neighbour()
+            } else {
+                self.random_repair_peer()
+            };
+            if let Some(peer) = peer {
+                self.send_request(&peer, topic, Request::listing(gaps), 0);
+            }
+        }
+        if self.states.has_gaps() {
+            watch_gaps(&mut self.cx);
+        }
+    }
+
+    pub(super) fn on_repair(&mut self, message: &RepairMessage<'_>) {
+        let RepairMessage {
+            topic, step, body, ..
+        } = *message;
+        let Some(peer) = self.repair_peer(self.members.named(message.from)) else {
+            self.cx.counters.dropped_unknown_member += 1;
+            return;
+        };
+        match step {
+            RepairStep::Continue => self.send_summary(&peer, topic),
+            RepairStep::Summary => self.on_summary(&peer, topic, body),
+            RepairStep::Request { budget } => {
+                // On a slow link, requests time out while their answer is still being sent.
+                // Answering each again would fill the link with copies.
+                if self.repair.may_serve(&mut self.cx)
+                    && !self.broadcast.has_unsent_delta(&peer, topic)
+                    && let Some(delta) = self.delta(topic, body, budget.min(MAX_BUDGET) as usize)
+                {
+                    let truncated = delta.truncated;
+                    self.send_repair(&peer, topic, RepairStep::Delta { truncated }, &delta.list);
+                }
+            }
+            RepairStep::Delta { truncated } => self.on_delta(&peer, topic, body, truncated),
+        }
+    }
+
+    fn on_summary(&mut self, peer: &Peer, topic: Topic, summary: &[u8]) {
+        let addr = peer.dest.addr;
+        let is_neighbour = || {
+            let neighbours = self.broadcast.neighbours(&self.members, &self.cx);
+            neighbours.iter().any(|neighbour| neighbour.id == peer.id)
+        };
+        if !self.repair.may_request(topic, addr, is_neighbour, &self.cx)
+            || !self.repair.may_serve(&mut self.cx)
+        {
+            return;
+        }
+        let max_listed = self.repair.max_listed(topic, addr);
+        let Some(mut request) = Request::comparing(self.entries(topic), summary, max_listed) else {
+            return self.repair.on_equal_summary(topic, addr);
+        };
+        request.since = match topic {
+            Topic::Members => self.member_clock.time().get(),
+            Topic::Events => self.events.log.floor().get(),
+            Topic::GossipedEvents => self.events.gossiped.floor().get(),
+            Topic::State | Topic::ClusterKeys => 0,
+        };
+        self.send_request(peer, topic, request, summary.len());
+    }
+
+    fn on_delta(&mut self, peer: &Peer, topic: Topic, delta: &[u8], is_truncated: bool) {
+        let checksum = self.checksums().topics[topic as usize];
+        let duplicates_before = self.cx.counters.duplicate_events;
+        self.apply(topic, delta);
+        let is_progress = self.checksums().topics[topic as usize] != checksum;
+        if topic == Topic::Members
+            && !is_progress
+            && let Some(admission) = &mut self.admission
+        {
+            admission.unlist_refused();
+        }
+        let duplicates = self.cx.counters.duplicate_events - duplicates_before;
+        let applied = Applied {
+            bytes: delta.len(),
+            is_truncated,
+            is_progress,
+            is_mostly_known: duplicates * 2 > Items::<()>::new(delta).count() as u64,
+        };
+        if self
+            .repair
+            .on_delta(topic, peer.dest.addr, applied, &self.cx)
+        {
+            self.send_repair(peer, topic, RepairStep::Continue, &[]);
+        }
+        if is_progress && self.repair.is_receiving_backlog(topic, &self.cx) {
+            self.offer_to_neighbours(topic, peer);
+        }
+    }
+
+    /// Sends a summary to the neighbours, except for the one that is the `source` of the new data.
+    fn offer_to_neighbours(&mut self, topic: Topic, source: &Peer) {
+        let mut neighbours = self.neighbours();
+        neighbours.retain(|neighbour| neighbour.id != source.id);
+        if !neighbours.is_empty() && self.repair.may_serve(&mut self.cx) {
+            let summary = summarize(&self.entries(topic), self.push_pull.draw() as u32);
+            for neighbour in &neighbours {
+                self.send_repair(neighbour, topic, RepairStep::Summary, &summary);
+            }
+        }
+    }
+
+    #[cold]
+    fn send_summary(&mut self, to: &Peer, topic: Topic) {
+        if self.repair.may_serve(&mut self.cx) {
+            let summary = summarize(&self.entries(topic), self.push_pull.draw() as u32);
+            self.send_repair(to, topic, RepairStep::Summary, &summary);
+        }
+    }
+
+    /// `spent` is the size of the summary that has led to the request.
+    fn send_request(&mut self, to: &Peer, topic: Topic, request: Request, spent: usize) {
+        let counters = &mut self.cx.counters;
+        counters.differences += 1;
+        counters.event_gaps += u64::from(matches!(topic, Topic::Events | Topic::GossipedEvents));
+        counters.state_fetches += u64::from(topic == Topic::State);
+        let body = request.encode();
+        let budget = self.repair.begin(
+            topic,
+            to.dest.addr,
+            spent + body.len(),
+            request.is_partial,
+            &self.cx,
+        );
+        self.send_repair(to, topic, RepairStep::Request { budget }, &body);
+    }
+
+    fn send_repair(&mut self, to: &Peer, topic: Topic, step: RepairStep, body: &[u8]) {
+        let name = self.cx.name.clone();
+        let message = RepairMessage {
+            from: (&name).into(),
+            topic,
+            step,
+            body,
+        };
+        self.repair.on_sent(body.len(), &mut self.cx);
+        self.broadcast
+            .send(to, &Payload::Repair(message), &mut self.cx);
+    }
+
+    fn neighbours(&mut self) -> Vec<Peer> {
+        self.broadcast.neighbours(&self.members, &self.cx)
+    }
+
+    fn random_neighbour(&mut self) -> Option<Peer> {
+        let mut neighbours = self.neighbours();
+        let index = self.push_pull.draw().checked_rem(neighbours.len() as u64)?;
+        Some(neighbours.swap_remove(index as usize))
+    }
+
+    fn random_repair_peer(&mut self) -> Option<Peer> {
+        let able = |_, it: &Record| it.state() == State::Alive && it.profile.tree;
+        let key = self.push_pull.draw();
+        self.repair_peer(self.members.random(key, &self.cx, able))
+    }
+
+    fn repair_peer(&self, member: Option<&Record>) -> Option<Peer> {
+        let profile = &member?.profile;
+        let able = self.cx.tree && profile.tree && profile.name != self.cx.name;
+        able.then(|| Peer::member(profile, &self.cx))
+    }
+}

@@ -1,0 +1,127 @@
+//! The data sets of [`repair`](crate::repair). Each topic provides a checksum, its entries, a delta and a way to
+//! apply one.
+
+use alloc::vec::Vec;
+
+use super::Node;
+use crate::events::Past;
+use crate::membership::{MemberItem, Source};
+use crate::message::{Checksums, StateDelta, Topic};
+use crate::repair::reconcile::{Delta, Entry, Request};
+use crate::wire::native::Items;
+
+/// The bits of a checksum that are sent: a varint of four bytes.
+const CHECKSUM_MASK: u32 = (1 << 28) - 1;
+
+impl Node {
+    /// Returns a hash of the live members and the member clock.
+    #[inline]
+    pub(super) fn members_checksum(&self) -> u64 {
+        let refused = self.admission.as_ref().map_or(0, |it| it.live_digest());
+        let live = self.members.table().live_digest().wrapping_add(refused);
+        live.wrapping_add(self.member_clock.time().get())
+    }
+
+    /// Returns a hash of the live members' metadata. The digests of earlier releases do not cover it.
+    #[inline]
+    fn meta_checksum(&self) -> u64 {
+        let refused = self.admission.iter().flat_map(|it| it.refused_records());
+        let listed = self.members.table().meta_digest();
+        refused.fold(listed, |sum, it| sum.wrapping_add(it.meta_share()))
+    }
+
+    #[inline]
+    pub(super) fn checksums(&mut self) -> Checksums {
+        let sums = [
+            self.members_checksum().wrapping_add(self.meta_checksum()),
+            self.events.log.checksum(),
+            self.states.state_digest(&self.members).into(),
+            self.events.gossiped.checksum(),
+            self.states.cluster().map_or(0, |it| it.checksum()),
+        ];
+        let mut topics = sums.map(|sum| (sum as u32 & CHECKSUM_MASK).max(1));
+        if self.cx.params.state_size_limit == 0 {
+            topics[Topic::State as usize] = 0;
+            topics[Topic::ClusterKeys as usize] = 0;
+        }
+        let query_clock = self.queries.clock.time();
+        Checksums {
+            topics,
+            query_clock,
+        }
+    }
+
+    pub(super) fn entries(&self, topic: Topic) -> Vec<Entry> {
+        match topic {
+            Topic::Members => {
+                let refused = self.admission.iter().flat_map(|it| it.refused_records());
+                self.members.entries(refused, self.member_clock.time())
+            }
+            Topic::Events => self.events.log.entries(),
+            Topic::State => self.states.entries(&self.members),
+            Topic::GossipedEvents => self.events.gossiped.entries(),
+            Topic::ClusterKeys => self.states.cluster_entries(),
+        }
+    }
+
+    /// Returns `None` if the request is malformed.
+    pub(super) fn delta(&self, topic: Topic, body: &[u8], budget: usize) -> Option<Delta> {
+        let Self {
+            cx,
+            members,
+            events,
+            member_clock,
+            ..
+        } = self;
+        let request = || Request::decode(body);
+        let mut out = Delta::new(budget);
+        match topic {
+            Topic::Members => members.delta(&request()?, member_clock.time(), &mut out),
+            Topic::Events => {
+                events
+                    .log
+                    .delta(&request()?, cx.params.gossip_interval, cx.now, &mut out)
+            }
+            Topic::State => self.states.delta(&request()?, members, cx.now, &mut out),
+            Topic::GossipedEvents => events.gossiped.delta(&request()?, &events.buffer, &mut out),
+            Topic::ClusterKeys => self.states.cluster_delta(&request()?, &mut out),
+        }
+        Some(out)
+    }
+
+    pub(super) fn apply(&mut self, topic: Topic, delta: &[u8]) {
+        match topic {
+            Topic::Members => {
+                let entries = Items::new(delta).flatten().filter_map(|item| match item {
+                    MemberItem::Member(entry) => Some(entry),
+                    MemberItem::Clock(time) => {
+                        let _ = self.member_clock.witness(time.before(1));
+                        None
+                    }
+                });
+                let entries: Vec<Result<_, ()>> = entries.map(Ok).collect();
+                // A node that lacked this much has missed batches. Otherwise the root may lack it too.
+                let source = match delta.len() > self.cx.packet_capacity {
+                    true => Source::Cluster,
+                    false => Source::Local,
+                };
+                self.merge_entries(entries.into_iter(), source, |_, _| false, |_, ()| ());
+            }
+            Topic::Events => {
+                self.events.apply_log(delta, Past::default(), &mut self.cx);
+                self.deliver_events();
+            }
+            Topic::State => {
+                for delta in Items::<StateDelta<'_>>::new(delta).flatten() {
+                    self.on_state(&delta, false);
+                }
+            }
+            Topic::GossipedEvents => self.events.apply_gossiped(delta, &mut self.cx),
+            Topic::ClusterKeys => {
+                self.states
+                    .apply_cluster(delta, None, &self.members, &mut self.cx);
+                self.flush_state();
+            }
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! The transfers of repair that are in flight, each from one peer.
+//!
+//! A fetch begins with a small delta, and sizes each further one by the time that the last has taken. Every delta
+//! is useful by itself, so little is lost if the transfer stops, or if a neighbour supplies the same data sooner.
+
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::context::Cx;
+use crate::message::Topic;
+use crate::time::Instant;
+
+/// Bytes asked for at first, and at least.
+pub(super) const MIN_BUDGET: u32 = 2 << 10;
+pub(crate) const MAX_BUDGET: u32 = 512 << 10;
+
+/// The factor by which the budget can grow from one delta to the next.
+const GROWTH: u32 = 4;
+
+/// The entries that a request lists at most, so that it fits in a link's queue.
+const MAX_LISTED: usize = 32_768;
+
+/// The bytes of budget that allow a request to list one entry. The versions of the cluster's keys are long, and
+/// it takes few of them to ask for much data.
+const BYTES_PER_LISTED: u32 = 8;
+const BYTES_PER_LISTED_KEY: u32 = 64;
+
+/// The fetches of one topic at once: one that this node has begun, and one that a neighbour has offered.
+pub(super) const MAX_FETCHES: usize = 2;
+
+/// Probe intervals of silence that end a fetch whose peer has begun to answer.
+const SILENCE_PROBES: u32 = 3;
+
+/// Probe intervals after a late answer in which all requests wait that long.
+const LATE_PROBES: u32 = 10;
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Fetch {
+    topic: Topic,
+    peer: SocketAddr,
+    pub(super) budget: u32,
+    /// The bytes of the summary and the request.
+    pub(super) spent: u32,
+    /// False between two deltas, while the next summary is awaited.
+    is_requested: bool,
+    /// Whether the request has left out buckets that differ.
+    pub(super) is_partial: bool,
+    /// Whether another peer has supplied data since the request.
+    pub(super) is_overtaken: bool,
+    /// When the first fragment of the delta arrived.
+    receiving_since: Option<Instant>,
+    deadline: Instant,
+}
+
+impl Fetch {
+    /// Returns the budget that would have taken one probe timeout, after a delta of `bytes`.
+    fn next_budget(&self, bytes: usize, cx: &Cx) -> u32 {
+        let took = cx.now.since(self.receiving_since.unwrap_or(cx.now));
+        let in_time = cx.params.probe_timeout.as_micros() * bytes as u128 / took.as_micros().max(1);
+        let most = MAX_BUDGET.min(self.budget * GROWTH);
+        in_time.clamp(MIN_BUDGET.into(), most.into()) as u32
+    }
+}
+
+/// The fetches of all topics. One that has timed out stays until another needs its place, because its answer may
+/// only be late.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Fetches {
+    fetches: Vec<Fetch>,
+    late_until: Instant,
+}
+
+impl Fetches {
+    fn position(&self, topic: Topic, peer: SocketAddr) -> Option<usize> {
+        let mut fetches = self.fetches.iter();
+        fetches.position(|fetch| fetch.topic == topic && fetch.peer == peer)
+    }
+
+    fn get(&self, topic: Topic, peer: SocketAddr) -> Option<&Fetch> {
+        self.position(topic, peer).map(|index| &self.fetches[index])
+    }
+
+    /// Returns the number of a topic's fetches that have not timed out.
+    pub(super) fn in_flight(&self, topic: Topic, cx: &Cx) -> usize {
+        let is_in_flight = |fetch: &&Fetch| fetch.topic == topic && cx.now < fetch.deadline;
+        self.fetches.iter().filter(is_in_flight).count()
+    }
+
+    /// Returns true if a peer has been asked for its next summary.
+    pub(super) fn awaits_summary(&self, topic: Topic, peer: SocketAddr) -> bool {
+        self.get(topic, peer).is_some_and(|it| !it.is_requested)
+    }
+
+    /// Returns true if a request to a peer is in flight.
+    pub(super) fn awaits_delta(&self, topic: Topic, peer: SocketAddr, cx: &Cx) -> bool {
+        let is_awaited = |fetch: &Fetch| fetch.is_requested && cx.now < fetch.deadline;
+        self.get(topic, peer).is_some_and(is_awaited)
+    }
+
+    /// Returns the bytes to ask a peer for.
+    fn budget(&self, topic: Topic, peer: SocketAddr) -> u32 {
+        match self.get(topic, peer) {
+            // Mass failures are only recognised as a partition if they are merged at once.
+            _ if topic == Topic::Members => MAX_BUDGET,
+            Some(fetch) if !fetch.is_requested => fetch.budget,
+            _ => MIN_BUDGET,
+        }
+    }
+
+    /// Returns how many entries a request to a peer may list, so that it is not much larger than its answer.
+    pub(super) fn max_listed(&self, topic: Topic, peer: SocketAddr) -> usize {
+        let bytes = match topic {
+            Topic::ClusterKeys => BYTES_PER_LISTED_KEY,
+            _ => BYTES_PER_LISTED,
+        };
+        MAX_LISTED.min((self.budget(topic, peer) / bytes) as usize)
+    }
+
+    /// Records a request that has cost `spent` bytes so far, and returns its budget.
+    pub(super) fn begin(
+        &mut self,
+        topic: Topic,
+        peer: SocketAddr,
+        spent: usize,
+        is_partial: bool,
+        cx: &Cx,
+    ) -> u32 {
+        let budget = self.budget(topic, peer);
+        let timeout = if self.awaits_summary(topic, peer) || cx.now < self.late_until {
+            silence(cx)
+        } else {
+            cx.params.probe_timeout
+        };
+        self.insert(Fetch {
+            topic,
+            peer,
+            budget,
+            spent: spent as u32,
+            is_requested: true,
+            is_partial,
+            is_overtaken: false,
+            receiving_since: None,
+            deadline: cx.now + timeout,
+        });
+        budget
+    }
+
+    /// Adds a fetch. It replaces the one from the same peer, or else, if there are too many, the first to time out.
+    fn insert(&mut self, fetch: Fetch) {
+        self.remove(fetch.topic, fetch.peer);
+        let others = || self.fetches.iter().filter(|it| it.topic == fetch.topic);
+        if others().count() >= MAX_FETCHES
+            && let Some(&first) = others().min_by_key(|other| other.deadline)
+        {
+            self.remove(first.topic, first.peer);
+        }
+        self.fetches.push(fetch);
+    }
+
+    pub(super) fn remove(&mut self, topic: Topic, peer: SocketAddr) -> Option<Fetch> {
+        let fetch = self.fetches.remove(self.position(topic, peer)?);
+        if self.fetches.is_empty() {
+            self.fetches = Vec::new();
+        }
+        Some(fetch)
+    }
+
+    /// Notes a fragment of a delta. A timeout thus measures silence, and not the time of the whole transfer.
+    pub(super) fn on_fragment(&mut self, peer: SocketAddr, cx: &Cx) {
+        let is_answered = |fetch: &&mut Fetch| fetch.peer == peer && fetch.is_requested;
+        let mut is_in_time = false;
+        for fetch in self.fetches.iter_mut().filter(is_answered) {
+            is_in_time |= cx.now < fetch.deadline;
+            fetch.receiving_since.get_or_insert(cx.now);
+            fetch.deadline = cx.now + silence(cx);
+        }
+        if !is_in_time {
+            self.late_until = cx.now + cx.params.probe_interval * LATE_PROBES;
+        }
+    }
+
+    /// Ends the fetch that a delta answers, and returns it. `None` if another has taken its place.
+    pub(super) fn on_delta(&mut self, topic: Topic, peer: SocketAddr) -> Option<Fetch> {
+        if self.awaits_summary(topic, peer) {
+            return None;
+        }
+        self.remove(topic, peer)
+    }
+
+    /// Notes that a topic has made progress, so that the answers in flight may be copies.
+    pub(super) fn overtake(&mut self, topic: Topic) {
+        for fetch in self.fetches.iter_mut().filter(|it| it.topic == topic) {
+            fetch.is_overtaken = true;
+        }
+    }
+
+    /// Goes on after a delta of `bytes`, by awaiting the peer's next summary. `ended` is the fetch of that delta.
+    pub(super) fn resume(
+        &mut self,
+        topic: Topic,
+        peer: SocketAddr,
+        ended: Option<Fetch>,
+        bytes: usize,
+        cx: &Cx,
+    ) {
+        self.insert(Fetch {
+            topic,
+            peer,
+            budget: ended.map_or(MIN_BUDGET, |fetch| fetch.next_budget(bytes, cx)),
+            spent: 0,
+            is_requested: false,
+            is_partial: false,
+            is_overtaken: false,
+            receiving_since: None,
+            deadline: cx.now + silence(cx),
+        });
+    }
+}
+
+fn silence(cx: &Cx) -> Duration {
+    cx.params.probe_interval * SILENCE_PROBES
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TOPIC: Topic = Topic::Events;
+
+    fn peer(host: u8) -> SocketAddr {
+        SocketAddr::from(([10, 0, 0, host], 7946))
+    }
+
+    /// Receives deltas at a rate, and returns their budgets in KiB.
+    fn budgets(kib_per_second: u32) -> [u32; 6] {
+        let mut cx = Cx::alone(crate::Config::lan());
+        let mut fetches = Fetches::default();
+        [(); 6].map(|()| {
+            let budget = fetches.begin(TOPIC, peer(2), 0, false, &cx);
+            fetches.on_fragment(peer(2), &cx);
+            cx.now = cx.now + Duration::from_secs((budget >> 10).into()) / kib_per_second;
+            let ended = fetches.on_delta(TOPIC, peer(2));
+            fetches.resume(TOPIC, peer(2), ended, budget as usize, &cx);
+            budget >> 10
+        })
+    }
+
+    #[test]
+    fn deltas_grow_until_one_takes_a_probe_timeout() {
+        assert_eq!(budgets(1), [2; 6]);
+        assert_eq!(budgets(32), [2, 8, 16, 16, 16, 16]);
+        assert_eq!(budgets(10_000), [2, 8, 32, 128, 512, 512]);
+    }
+
+    #[test]
+    fn a_request_times_out_after_silence_and_a_late_answer_makes_the_next_wait_longer() {
+        let mut cx = Cx::alone(crate::Config::lan());
+        let mut fetches = Fetches::default();
+        fetches.begin(TOPIC, peer(2), 0, false, &cx);
+        cx.now = cx.now + cx.params.probe_timeout;
+        assert_eq!(fetches.in_flight(TOPIC, &cx), 0);
+
+        for _ in 0..3 {
+            fetches.on_fragment(peer(2), &cx);
+            cx.now = cx.now + cx.params.probe_interval * 2;
+            assert!(fetches.awaits_delta(TOPIC, peer(2), &cx));
+        }
+        fetches.begin(TOPIC, peer(3), 0, false, &cx);
+        cx.now = cx.now + cx.params.probe_interval * 2;
+        assert!(fetches.awaits_delta(TOPIC, peer(3), &cx));
+        assert!(!fetches.awaits_delta(TOPIC, peer(2), &cx));
+    }
+}
