@@ -2,6 +2,7 @@
 
 mod faults;
 mod findings;
+mod healing;
 mod lifeguard;
 mod load;
 mod membership;
@@ -43,6 +44,8 @@ enum What {
     Membership,
     /// Flaps, detection and the fate of all work during network faults of many shapes
     Faults,
+    /// Time for two sites with a backlog to heal, against the bandwidth between them
+    Healing,
 }
 
 /// Benchmarks simulated clusters of several sizes
@@ -51,11 +54,11 @@ pub(crate) struct Args {
     /// What to measure
     what: What,
     /// Cluster sizes (default: 100 and 1000; lifeguard 128, load 100, repair 1000, membership
-    /// 100, 300 and 1000, faults 20 and 200). Clusters above 1,000 nodes start joined, unless
+    /// 100, 300 and 1000, faults 20 and 200, healing 12). Clusters above 1,000 nodes start joined, unless
     /// `--set cluster.joined=false`
     #[arg(long, value_delimiter = ',')]
     pub(crate) nodes: Vec<usize>,
-    /// Seeds per case (default: 20; lifeguard 3, load, membership and faults 1, repair 5)
+    /// Seeds per case (default: 20; lifeguard and healing 3, load, membership and faults 1, repair 5)
     #[arg(long, value_parser = bench_seeds)]
     pub(crate) seeds: Option<usize>,
     /// Override a scenario key, such as `network.loss=0.1`; not for lifeguard
@@ -78,7 +81,7 @@ pub(crate) struct Args {
     junit: Option<String>,
     #[command(flatten)]
     gate: gate::Options,
-    /// Write a plot to this file: SVG for load and membership, HTML otherwise
+    /// Write a plot to this file: SVG for load, membership and healing, HTML otherwise
     #[arg(long, value_name = "FILE")]
     pub(crate) plot: Option<String>,
     /// Cases to run besides `idle` (default: all)
@@ -93,6 +96,8 @@ pub(crate) struct Args {
     pub(crate) grid: lifeguard::Grid,
     #[command(flatten)]
     load: load::Options,
+    #[command(flatten)]
+    healing: healing::Options,
 }
 
 impl Args {
@@ -115,6 +120,7 @@ impl Args {
         let options = match self.what {
             What::Convergence | What::Detection | What::Partition => json!(self.beside),
             What::Faults => json!([self.shapes, self.beside]),
+            What::Healing => json!([self.healing, self.beside]),
             What::Lifeguard => json!(self.grid),
             What::Load | What::Repair => json!([self.beside, self.load]),
             What::Membership if self.beside.is_empty() => json!(self.cases),
@@ -216,6 +222,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         What::Convergence => times(args, gate, EVENTS, &[event]),
         What::Detection => times(args, gate, CRASH, &[first, last]),
         What::Partition => times(args, gate, PARTITION, &[healed]),
+        What::Healing => healing::bench(args, gate),
         What::Lifeguard => lifeguard::bench(args, gate),
         What::Load => load::bench(args, gate),
         What::Repair => repair::bench(args, gate),

@@ -38,9 +38,14 @@ impl Findings {
             let name = format!("{case}, seed {}", report.seed);
             let expected = heading(&wrong.expected);
             let failure = format!("at {:.3} s: {expected}: {}", wrong.at, wrong.found);
-            errln!("{name} {failure}");
-            self.failures.push(Case::of(name, Some(failure)));
+            self.fail(name, failure);
         }
+    }
+
+    /// Records that a case has failed.
+    pub(crate) fn fail(&mut self, case: String, failure: String) {
+        errln!("{case} {failure}");
+        self.failures.push(Case::of(case, Some(failure)));
     }
 
     pub(crate) fn stop_early(&mut self) {

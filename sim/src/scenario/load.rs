@@ -82,7 +82,7 @@ pub enum Missed {
 
 impl Trial {
     /// Starts the scenario as a joined cluster without checks, and runs it for `time`.
-    fn warmed_up(&self, seed: u64, time: Duration) -> Result<World, Failure> {
+    pub(super) fn warmed_up(&self, seed: u64, time: Duration) -> Result<World, Failure> {
         let mut trial = self.model();
         trial.cluster.joined = Some(true);
         trial.expect.unchecked = Standard::ALL.to_vec();
@@ -219,7 +219,7 @@ impl Trial {
     }
 }
 
-fn reach(world: &World) -> &Reach {
+pub(super) fn reach(world: &World) -> &Reach {
     world.find_check().expect("added after the warm-up")
 }
 

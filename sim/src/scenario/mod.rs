@@ -62,6 +62,8 @@ mod fresh_work;
 mod group;
 mod hardware;
 mod heal;
+#[cfg(feature = "internal")]
+mod healing;
 mod impact;
 mod judge;
 mod keys;
@@ -121,6 +123,8 @@ pub use fault::{
     Partition, Poison, Restart, ReuseAddress, RotateKey, Slander, Slow, Stutter, Traffic,
 };
 pub use group::{Group, Speaks};
+#[cfg(feature = "internal")]
+pub use healing::{Backlog, Healing};
 pub use live::{Frame, Live};
 pub use load::{Load, LoadResult, Missed};
 pub use network::BurstLoss;

@@ -10,6 +10,7 @@ mod detector;
 mod expectations;
 mod faults;
 mod gaps;
+mod healing;
 mod host_faults;
 mod large_clusters;
 mod lasting;

@@ -1,0 +1,71 @@
+//! Sites that share a slow link: healing with a backlog, and a load above the link's capacity.
+
+use std::time::Duration;
+
+use serf_core::{Event, MemberEventKind, Tags};
+use serf_sim::scenario::{Backlog, Trial};
+use serf_sim::{Bottleneck, Failure, World};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn two_sites() -> Trial {
+    let scenario = "
+        lasts = '1h'
+        cluster = { nodes = 12, region_tags = true }
+        network.regions = { nodes = [6, 6], distances = [['0s', '10ms'], ['10ms', '0s']] }";
+    Trial::parse(scenario).expect("it is valid")
+}
+
+#[test]
+fn a_backlog_crosses_a_slow_link_about_once_and_fails_no_member() -> Result<(), Failure> {
+    for (backlog, bytes_per_second) in [
+        (Backlog::Events, 32_000),
+        (Backlog::BusyEvents, 125_000),
+        (Backlog::Keys, 125_000),
+    ] {
+        let healing = two_sites().measure_healing(backlog, 500, bytes_per_second, 1)?;
+        let case = format!("{backlog:?} at {bytes_per_second} B/s: {healing:?}");
+        assert!(healing.members.is_some_and(|it| it < 10.0), "{case}");
+        assert!(healing.backlog.is_some_and(|it| it < 30.0), "{case}");
+        assert!(healing.crossing_bytes < 3 * healing.backlog_bytes, "{case}");
+        assert_eq!(healing.failures + healing.missed, 0, "{case}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_load_above_the_capacity_of_a_link_slows_its_senders_and_fails_no_member() -> Result<(), Failure>
+{
+    let mut world = World::builder(1).nodes(12).joined().build();
+    // The far site is too small to be most of a sender's children.
+    for node in 9..12 {
+        let tags = Tags::from([("region".to_owned(), "far".to_owned())]);
+        world.set_tags(node, &tags).expect("it runs");
+    }
+    world.run_for(SECOND)?;
+    world.add_bottleneck(Bottleneck::between(0..9, 9..12, 64_000));
+
+    // Three senders offer about four times what the link carries.
+    let mut accepted = 0_u32;
+    let mut delivered = 0;
+    for step in 0..12_000 {
+        let is_congested = |node| world.node(node).expect("it runs").is_congested();
+        for sender in Vec::from_iter((0..3).filter(|node| step < 6_000 && !is_congested(*node))) {
+            let payload = accepted.to_le_bytes().repeat(100);
+            world.user_event(sender, "job", &payload).expect("it fits");
+            accepted += 1;
+        }
+        let until = world.now() + SECOND / 200;
+        while let Some(logged) = world.next_event(until)? {
+            match logged.event {
+                Event::User(_) => delivered += 1,
+                Event::Member(event) => assert_ne!(event.kind, MemberEventKind::Failed),
+                Event::EventsMissed { .. } => panic!("node {} missed events", logged.node),
+                _ => {}
+            }
+        }
+    }
+    assert!((1_000..6_000).contains(&accepted), "{accepted} events");
+    assert_eq!(delivered, 12 * accepted);
+    Ok(())
+}
