@@ -65,7 +65,7 @@ pub fn is_named(key: &str, words: &str) -> bool {
 }
 
 /// The statistics that count what users suffer, the gravest first.
-pub const HARMS: [&str; 8] = [
+pub const HARMS: [&str; 9] = [
     "running nodes taken for failed",
     "false failures",
     "running nodes forgotten",
@@ -73,6 +73,7 @@ pub const HARMS: [&str; 8] = [
     "operator interventions",
     "events that did not reach everybody",
     "events that they said they missed",
+    "events refused",
     "seconds in which views were wrong again",
 ];
 

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use serf_core::{Event, Instant, MemberEventKind, Status};
 
-use crate::check::{Account, Check, Observation, What, describe};
+use crate::check::{Account, Check, Observation, Operation, What, describe};
 use crate::hosts::State;
+use crate::node_set::NodeSet;
 use crate::rows::grown;
 use crate::world::World;
 
@@ -16,6 +17,8 @@ pub(super) struct Detection {
     bound: Duration,
     /// For each node, the last crash whose deadline has been judged.
     judged: Vec<Option<Instant>>,
+    /// The nodes that have crashed, and have not started since.
+    crashed: NodeSet,
     account: Account,
 }
 
@@ -48,6 +51,24 @@ impl Detection {
         (has_crashed && host.ended + self.bound < world.now()).then_some(host.ended)
     }
 
+    /// Judges a crash whose node returns after the deadline, but before the next sample.
+    fn on_return(&mut self, world: &World, node: usize) {
+        self.crashed.remove(node);
+        let crashed = world.hosts[node].ended;
+        if crashed + self.bound < world.now() {
+            self.judge(world, node, crashed);
+        }
+    }
+
+    /// Judges an overdue crash, once.
+    fn judge(&mut self, world: &World, node: usize, crashed: Instant) {
+        if grown(&mut self.judged, node).replace(crashed) != Some(crashed)
+            && let Some(observer) = unaware(world, node)
+        {
+            self.missed(world, observer, node);
+        }
+    }
+
     fn missed(&mut self, world: &World, observer: usize, node: usize) {
         let crashed = world.hosts[node].ended;
         let deadline = crashed + self.bound;
@@ -78,10 +99,19 @@ fn unaware(world: &World, node: usize) -> Option<usize> {
 }
 
 impl Check for Detection {
-    describe!("crashes are noticed in time", EVENTS);
+    describe!("crashes are noticed in time", STARTED | EVENTS | OPERATIONS);
 
     /// Finds the nodes that are late by less than the time between two samples, or were unhealthy.
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
+        match seen.what {
+            What::Done(Operation::Crash) => {
+                self.crashed.insert(seen.node);
+            }
+            What::Started { .. } if self.crashed.contains(seen.node) => {
+                self.on_return(seen.world, seen.node);
+            }
+            _ => {}
+        }
         if let What::Event(Event::Member(change)) = seen.what
             && change.kind == MemberEventKind::Failed
             && let Some(node) = seen.world.index_of(change.member.name())
@@ -94,11 +124,8 @@ impl Check for Detection {
 
     fn sample(&mut self, world: &World) {
         for node in 0..world.len() {
-            if let Some(crashed) = self.overdue(world, node)
-                && grown(&mut self.judged, node).replace(crashed) != Some(crashed)
-                && let Some(observer) = unaware(world, node)
-            {
-                self.missed(world, observer, node);
+            if let Some(crashed) = self.overdue(world, node) {
+                self.judge(world, node, crashed);
             }
         }
     }

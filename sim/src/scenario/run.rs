@@ -190,9 +190,17 @@ impl Model {
             };
         }
 
-        // The heal step. A run that did not converge is excused only if it needed an intervention, or
-        // if a replayed datagram may have done the same at the last moment.
-        run.until(self.busy_until().max(calm + BEFORE_HEALING))?;
+        // The heal step. An audit, such as a random scenario, can have faults from which no cluster
+        // recovers by itself. If it did not converge, it is excused by an intervention, or by a replayed
+        // datagram that may have done the same at the last moment.
+        let healing = self.busy_until().max(calm + BEFORE_HEALING);
+        match bound.filter(|_| !self.expect.audit) {
+            Some(bound) => {
+                failure.take().map_or(Ok(()), Err)?;
+                run.stay_converged(healing, bound)?;
+            }
+            None => run.until(healing)?,
+        }
         let intervened = heal(run.world, self.network.link(), run.report);
         let is_excused = intervened || run.world.faults().replayed_datagrams > 0;
         failure.filter(|_| !is_excused).map_or(Ok(()), Err)?;

@@ -297,3 +297,22 @@ fn equal_events_on_both_sides_of_a_partition_are_not_taken_for_one() {
         Some(10)
     );
 }
+
+#[test]
+fn a_crash_is_judged_although_its_node_returns_just_after_the_deadline() {
+    let text = "lasts = '40s'\ncluster = { nodes = 6, joined = true }\nconfig.suspicion_mult = 20
+        fault = [{ at = '1s', crash.nodes = 1 }, { at = '20100ms', for = '10800ms', power_off.nodes = 2 }]
+        expect.detected_within = '10s'";
+    let report = Trial::parse(text).unwrap().run(1);
+    assert!(report.to_string().contains("node-2 went down"), "{report}");
+}
+
+#[test]
+fn an_operator_does_not_meet_the_deadline_for_convergence() {
+    let text =
+        "lasts = '4m'\ncluster = { nodes = 4, joined = true }\nconfig.reconnect_timeout = '30s'
+        fault = [{ at = '1s', for = '3m', partition.side = '0..2' }]
+        expect = { converged_within = '10s', recovers = true }";
+    let report = Trial::parse(text).unwrap().run(1);
+    assert!(report.to_string().contains("agree within 10s"), "{report}");
+}
