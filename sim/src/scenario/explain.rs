@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::model::{Fault, Model};
+use super::model::{Fault, Model, Network};
 use super::plan::draws;
-use super::{Nodes, Report};
+use super::{Flap, Links, Nodes, Report, Traffic};
 use crate::chronicle::chain::{Chain, Obstacle, Recording, Step};
 use crate::world::{Symptom, World};
 
@@ -42,7 +42,7 @@ impl Model {
 
         let mut chain = world.find_check::<Recording>()?.chain(&world);
         for (nth, fault) in self.faults.iter().enumerate() {
-            let extent = Extent::of(fault, report);
+            let extent = Extent::of(fault, &self.network, report);
             // What happened after the failure has not caused it.
             let mut steps = chain.steps.iter().filter(|step| step.at <= failed_at);
             if steps.any(|step| extent.touches(step, symptom)) {
@@ -60,6 +60,8 @@ impl Model {
 /// When and where a fault is in effect.
 struct Extent<'a> {
     fault: &'a Fault,
+    /// The network without the fault.
+    base: &'a Network,
     from: f64,
     until: f64,
     /// The nodes of each of its selections, as the seed draws them.
@@ -67,7 +69,7 @@ struct Extent<'a> {
 }
 
 impl<'a> Extent<'a> {
-    fn of(fault: &'a Fault, report: &Report) -> Self {
+    fn of(fault: &'a Fault, base: &'a Network, report: &Report) -> Self {
         let count = report.nodes;
         let rng = &mut draws(report.seed, fault);
         let mut copy = fault.clone();
@@ -89,6 +91,7 @@ impl<'a> Extent<'a> {
         let time = |since: Duration| report.began_at + since.as_secs_f64();
         Self {
             fault,
+            base,
             from: time(fault.at.0) - 1e-9,
             until: fault
                 .end(count)
@@ -103,8 +106,15 @@ impl<'a> Extent<'a> {
         self.selections.iter().any(|nodes| nodes.contains(&node))
     }
 
-    /// Returns `true` if a message goes from one of its sides to the other.
-    fn separates(&self, step: &Step) -> bool {
+    /// Returns `true` if a message crosses its sides, in a direction and a protocol that it affects.
+    fn separates(&self, step: &Step, one_way: bool, traffic: Traffic) -> bool {
+        let spared = if step.is_stream {
+            Traffic::Datagrams
+        } else {
+            Traffic::Streams
+        };
+        // A stream needs both directions.
+        let is_both_ways = !one_way || step.is_stream;
         let leads = |from, to| match &self.selections[..] {
             [side] => side.contains(&from) && !side.contains(&to),
             [side, other] => side.contains(&from) && other.contains(&to),
@@ -112,13 +122,58 @@ impl<'a> Extent<'a> {
         };
         // A recurring fault strikes each node of its side alone.
         let is_alone = self.fault.recur.is_some() && self.includes(step.node);
-        step.to
-            .is_some_and(|to| is_alone || leads(step.node, to) || leads(to, step.node))
+        let crosses = |to| is_alone || leads(step.node, to) || is_both_ways && leads(to, step.node);
+        traffic != spared && step.to.is_some_and(crosses)
+    }
+
+    fn link_hinders(&self, links: &Links, step: &Step) -> bool {
+        let is_in_effect = links.flap.is_none_or(|Flap { down, up }| {
+            (step.at - self.from) % (down.0 + up.0).as_secs_f64() <= down.0.as_secs_f64()
+        });
+        is_in_effect
+            && self.separates(step, links.one_way, links.traffic)
+            && (links.bytes_per_second.is_some() || self.is_worse(&links.within(self.base), step))
+    }
+
+    /// Returns `true` if a changed network is worse than the usual one in what befell a message.
+    fn is_worse(&self, changed: &Network, step: &Step) -> bool {
+        let base = self.base;
+        let is_new = |obstacle| match obstacle {
+            Obstacle::Loss => changed.loss.0 > base.loss.0,
+            Obstacle::Burst => changed.burst.is_some() && changed.burst != base.burst,
+            Obstacle::Mtu => changed.link().mtu < base.link().mtu,
+            Obstacle::Damage => {
+                changed.flip.0 > base.flip.0
+                    || changed.truncate.0 > base.truncate.0
+                    || changed.sever.0 > base.sever.0
+            }
+            Obstacle::Reordering => changed.reorder.0 > 0.0,
+            _ => false,
+        };
+        // A step does not show the segments that its stream repeats later.
+        let stalls = step.is_stream
+            && [Obstacle::Loss, Obstacle::Burst, Obstacle::Mtu]
+                .into_iter()
+                .any(is_new);
+        let is_slower = changed.latency != base.latency
+            && changed.link().latency.usual() >= base.link().latency.usual();
+        let is_moved = changed.regions.is_some() && changed.regions != base.regions;
+        step.obstacle.is_some_and(is_new) || stalls || !step.is_lost && (is_slower || is_moved)
     }
 
     fn touches(&self, step: &Step, symptom: Symptom) -> bool {
         if step.arrived.unwrap_or(step.at) < self.from || step.at > self.until {
             return false;
+        }
+        if let Some(cut) = &self.fault.partition {
+            return step.obstacle == Some(Obstacle::Partition)
+                && self.separates(step, cut.one_way, cut.traffic);
+        }
+        if let Some(links) = &self.fault.link {
+            return self.link_hinders(links, step);
+        }
+        if let Some(network) = &self.fault.network {
+            return step.to.is_some() && self.is_worse(network, step);
         }
         match (self.fault.kind(), step.obstacle) {
             (
@@ -130,8 +185,6 @@ impl<'a> Extent<'a> {
             | ("slow", Some(Obstacle::Slow(node))) => self.includes(node),
             ("narrow", Some(Obstacle::Bandwidth)) => self.includes(step.node),
             ("keys" | "rotate", Some(Obstacle::Key)) => true,
-            ("partition", Some(Obstacle::Partition)) | ("link", _) => self.separates(step),
-            ("network", _) => step.to.is_some(),
             ("drift" | "slander", _) => {
                 matches!(symptom, Symptom::FalseFailure { observer, member, .. } if self.includes(observer) || self.includes(member))
             }

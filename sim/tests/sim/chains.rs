@@ -74,3 +74,19 @@ fn a_false_failure_shows_the_probes_that_a_partition_dropped() {
         assert_eq!(chain.faults, [1], "{text}");
     }
 }
+
+#[test]
+fn a_network_fault_is_named_only_if_it_harmed_a_message() {
+    let named = |fault: &str| {
+        let keys = format!("network.loss = 0.3\nfault = [{{ at = '1s', {fault} }}]\n{EVENTS}");
+        explained(10, &keys).0.faults
+    };
+    for harmless in [
+        "link = { side = 0, loss = 0.29 }",
+        "link = { side = 0, latency = '1us' }",
+        "network = { loss = 0.3, duplicate = 0.001 }",
+    ] {
+        assert!(named(harmless).is_empty(), "{harmless}");
+    }
+    assert_eq!(named("link = { side = 0, latency = '20ms' }"), [0]);
+}

@@ -57,6 +57,7 @@ pub struct Step {
     pub is_lost: bool,
     /// When the message reached the receiver's host, if that is known.
     pub(crate) arrived: Option<f64>,
+    pub(crate) is_stream: bool,
     pub(crate) obstacle: Option<Obstacle>,
     /// How many more such messages met the same obstacle, and when the last was sent.
     repeats: Option<(usize, f64)>,

@@ -164,6 +164,7 @@ impl Recording {
 
     fn on_stream(&mut self, seen: &Observation<'_>, to: usize, role: Role, what: &str) {
         let step = self.add(seen, to, role, what.to_owned());
+        step.is_stream = true;
         step.obstacle = step
             .obstacle
             .or(Obstacle::of_stream(seen.world, seen.node, to));
@@ -229,6 +230,7 @@ impl Recording {
             self.packets.push(Packet {
                 step: Step {
                     to: Some(node),
+                    is_stream: true,
                     ..Step::note(now, sender, "copy in an exchange of state")
                 },
                 role: Role::Copy {

@@ -87,7 +87,7 @@ impl Links {
     }
 
     /// Returns `base` with these link properties applied.
-    fn within(&self, base: &Network) -> Network {
+    pub(in crate::scenario) fn within(&self, base: &Network) -> Network {
         Network {
             latency: self.latency.or(base.latency),
             loss: self.loss.unwrap_or(base.loss),
