@@ -164,3 +164,29 @@ fn a_drawn_lasting_fault_follows_the_recovery_and_is_named_in_a_failure() {
 fn some_seeds_have_over_512_nodes() {
     assert!((0..500).any(|seed| Trial::draw(seed, None).cluster.nodes > 512));
 }
+
+#[test]
+fn a_partition_that_ends_before_its_deadline_decides_nothing() {
+    fails_with(
+        &[
+            ("fault.0.for", "1s"),
+            ("expect.sides.0.noticed_within", "30s"),
+            ("work", "[]"),
+        ],
+        "there are figures",
+    );
+}
+
+#[test]
+fn sides_have_the_words_of_their_fault() {
+    let text = "lasts = '2s'\ncluster.joined = true\nfault = [{ partition.side = 'role=db' }]
+        member = [
+            { name = 'pg', count = 2, tags = { rack = '1', role = 'db' } },
+            { name = 'web', count = 2, tags = { rack = '2', role = 'web' } },
+        ]";
+    let (_, world) = Trial::parse(text)
+        .unwrap()
+        .run_observed(1, Vec::new(), &mut |_| true);
+    let names = Vec::from_iter(Impact::sides(&world).into_iter().map(|side| side.side));
+    assert_eq!(names, ["role=db", "all but role=db"]);
+}

@@ -50,6 +50,8 @@ pub(in crate::scenario) struct Bound<'a> {
 enum Limit {
     MostCount(f64),
     MostTime(Span),
+    /// A time that counts from the start of the period.
+    MostTimeToNotice(Span),
     LeastShare(Share),
 }
 
@@ -86,7 +88,7 @@ impl SideBounds {
         );
         add(
             "the partition is noticed",
-            self.noticed_within.map(Limit::MostTime),
+            self.noticed_within.map(Limit::MostTimeToNotice),
             |side, _| {
                 side.noticed
                     .map(|_| side.noticed_after.unwrap_or(f64::INFINITY))
@@ -170,6 +172,16 @@ impl Bound<'_> {
         format!("{} a fault, {} {place}", self.entry.when, self.what)
     }
 
+    /// Returns `false` if the period ended before the deadline for noticing its partition.
+    fn is_decided_by(&self, figures: &Figures) -> bool {
+        match self.limit {
+            Limit::MostTimeToNotice(most) => {
+                figures.noticed_after.is_some() || figures.seconds >= most.0.as_secs_f64()
+            }
+            _ => true,
+        }
+    }
+
     /// Returns the worst side in a scenario of `count` nodes, or `None` if no side has the figure.
     pub(in crate::scenario) fn worst(&self, world: &World, count: usize) -> Option<Worst> {
         let SideBounds {
@@ -187,7 +199,7 @@ impl Bound<'_> {
         let quantile = quantile.map_or(1.0, |share| share.0);
         let (value, Side { side, fault_at, .. }) = sides
             .iter()
-            .filter(|side| side.when == *when)
+            .filter(|side| side.when == *when && self.is_decided_by(&side.figures))
             .filter_map(|side| Some(((self.figure)(&side.figures, quantile)?, side)))
             .max_by(|one, other| {
                 self.limit
@@ -206,7 +218,7 @@ impl Limit {
     fn excess(self, value: f64) -> f64 {
         match self {
             Self::MostCount(most) => value - most,
-            Self::MostTime(most) => value - most.0.as_secs_f64(),
+            Self::MostTime(most) | Self::MostTimeToNotice(most) => value - most.0.as_secs_f64(),
             Self::LeastShare(least) => least.0 - value,
         }
     }
@@ -214,7 +226,7 @@ impl Limit {
     fn describe(self) -> String {
         match self {
             Self::MostCount(most) => format!("at most {most}"),
-            Self::MostTime(most) => format!("within {most}"),
+            Self::MostTime(most) | Self::MostTimeToNotice(most) => format!("within {most}"),
             Self::LeastShare(least) => format!("{} of the nodes", percent(least.0)),
         }
     }
@@ -222,8 +234,8 @@ impl Limit {
     fn format(self, value: f64) -> String {
         match self {
             Self::MostCount(_) => format!("{value:.3}"),
-            Self::MostTime(_) if value.is_infinite() => "never".to_owned(),
-            Self::MostTime(_) => format!("{value:.3} s"),
+            _ if value.is_infinite() => "never".to_owned(),
+            Self::MostTime(_) | Self::MostTimeToNotice(_) => format!("{value:.3} s"),
             Self::LeastShare(_) => percent(value),
         }
     }

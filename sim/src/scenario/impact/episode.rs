@@ -58,8 +58,31 @@ fn sides(model: &Model, faults: &[&Fault], seed: u64) -> Vec<(String, Vec<usize>
     let mut sides = Vec::from_iter(alike.into_values());
     sides.sort();
     let census = model.census();
-    let named = |nodes: Vec<usize>| (describe(&census, &nodes), nodes);
+    let named = |nodes: Vec<usize>| {
+        let written = as_written(model, faults, &nodes);
+        (written.unwrap_or_else(|| describe(&census, &nodes)), nodes)
+    };
     sides.into_iter().map(named).collect()
+}
+
+/// Describes a side by the words with which a fault selects it, or all other nodes.
+fn as_written(model: &Model, faults: &[&Fault], side: &[usize]) -> Option<String> {
+    let count = model.cluster.nodes;
+    let rest = Vec::from_iter((0..count).filter(|node| side.binary_search(node).is_err()));
+    let words_for = |nodes: &[usize]| {
+        faults.iter().find_map(|&fault| {
+            let index = model.faults.iter().position(|own| own == fault)?;
+            let mut fault = fault.clone();
+            let mut selections = fault.nodes_mut().into_iter();
+            let equal =
+                selections.find(|selection| selection.fixed(count).as_deref() == Some(nodes))?;
+            model.wording.of_fault(index, equal)
+        })
+    };
+    match words_for(side) {
+        Some(words) => Some(words.to_owned()),
+        None => words_for(&rest).map(|words| format!("all but {words}")),
+    }
 }
 
 /// Describes a side by a tag that only its nodes have, or else by its first node.

@@ -93,9 +93,15 @@ impl Model {
             .failure
             .as_ref()
             .map_or(0.0, |wrong| wrong.at - report.began_at);
-        for margin in [1, 5, 30] {
-            let end = Duration::from_secs(at.ceil() as u64 + margin);
-            let Some(shorter) = Reduction::EndAt(end).of(&best) else {
+        // Limits on sides are judged at the end of a run, however early their fault is over.
+        let calm = best.calm_from().as_secs_f64();
+        let early = (!best.expect.sides.is_empty() && calm < at).then_some(calm);
+        let ends = early.into_iter().chain([at]).flat_map(|moment| {
+            [1, 5, 30].map(|margin| Duration::from_secs(moment.ceil() as u64 + margin))
+        });
+        // Work with another end has other senders, so a rare failure may need it unchanged.
+        for reduction in ends.flat_map(|end| [Reduction::EndAt(end), Reduction::Lasts(end)]) {
+            let Some(shorter) = reduction.of(&best) else {
                 continue;
             };
             tried += 1;
