@@ -7,6 +7,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use indicatif::HumanBytes;
+use serf_sim::scenario::model::Preset;
 use serf_sim::scenario::{Builtin, Cluster, Span, Trial};
 
 use crate::arguments::pair;
@@ -153,13 +154,21 @@ pub(crate) fn check_effective(
     beside: &[(String, String)],
     scenario: &Trial,
 ) -> Result<(), BadInput> {
-    let overridden = scenario.model().config.overridden();
+    let mut model = scenario.model();
+    let has_own_presets = model.roster.is_all(Preset::Hashicorp);
+    if has_own_presets {
+        model.config.preset = Some(Preset::Hashicorp);
+    }
+    let overridden = model.config.overridden();
     for (key, value) in beside {
         let setting = overridden
             .iter()
             .find(|(name, _)| key.strip_prefix("config.") == Some(name));
         let why = match (key.as_str(), setting) {
             (_, Some((_, why))) => why,
+            ("config.preset", _) if has_own_presets && value != "hashicorp" => {
+                "each member has a preset of its own"
+            }
             ("seed", _) => "both sides run the same seed",
             ("cluster.nodes", _)
                 if value

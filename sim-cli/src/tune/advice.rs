@@ -71,14 +71,26 @@ pub(crate) struct Setting {
     pub(crate) verdict: Safety,
     /// The basis of the cause with the highest estimate, or else the highest bound.
     pub(crate) basis: Basis,
+    /// Whether its bounds meet the goal, whatever they leave out.
+    #[serde(skip)]
+    pub(crate) is_within: bool,
+    /// What its bounds leave out.
+    #[serde(skip)]
+    gaps: Vec<String>,
     #[serde(flatten)]
     pub(crate) found: Assessment,
 }
 
 impl Setting {
-    pub(crate) fn new(detection_time: Option<Duration>, found: Assessment, limit: f64) -> Self {
+    pub(crate) fn new(
+        detection_time: Option<Duration>,
+        found: Assessment,
+        limit: f64,
+        gaps: Vec<String>,
+    ) -> Self {
         let rate = found.failures_per_week;
-        let verdict = if rate.high < limit {
+        let is_within = rate.high < limit;
+        let verdict = if is_within && gaps.is_empty() {
             Safety::Safe
         } else if rate.low > limit {
             Safety::Unsafe
@@ -96,6 +108,8 @@ impl Setting {
             detects_in: quantile(&found.detections, 0.5).unwrap_or_default(),
             verdict,
             basis: causes.last().map_or(Basis::Bounded, |it| it.basis),
+            is_within,
+            gaps,
             found,
         }
     }
@@ -172,6 +186,11 @@ impl Advice {
         };
         advice.conclusions = vec![advice.headline()];
         advice.conclusions.extend(advice.doubt());
+        for gap in advice.settings.iter().flat_map(|setting| &setting.gaps) {
+            if !advice.conclusions.contains(gap) {
+                advice.conclusions.push(gap.clone());
+            }
+        }
         if !is_whole {
             let note = "The search was interrupted, so settings are missing.";
             advice.conclusions.push(note.to_owned());
@@ -210,7 +229,9 @@ impl Advice {
     /// Names the faster settings that may be safe too.
     fn doubt(&self) -> Option<String> {
         let fastest = self.best().map_or(f64::MAX, |it| it.detects_in);
-        let is_open = |it: &&Setting| it.verdict == Safety::Unknown && it.detects_in < fastest;
+        let is_open = |it: &&Setting| {
+            it.verdict == Safety::Unknown && !it.is_within && it.detects_in < fastest
+        };
         let names = Vec::from_iter(self.settings.iter().filter(is_open).map(Setting::name));
         (!names.is_empty()).then(|| {
             format!(
@@ -246,11 +267,6 @@ fn caveats(trial: &Trial) -> Vec<String> {
     if !has_recurring_faults(trial) {
         let note = "No node pauses in this scenario, but real ones do. Add the longest pause that you \
                     expect, such as --pauses 3s.";
-        all.push(note.to_owned());
-    }
-    if trial.models_hashicorp() {
-        let note = "These figures do not hold for HashiCorp's agents. Those have no detection_time, and \
-                    more false failures than their model, because they do not verify a suspect.";
         all.push(note.to_owned());
     }
     let once = left_out(trial);

@@ -4,6 +4,7 @@
 //! says what follows from them.
 
 mod advice;
+mod gaps;
 mod page;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -141,7 +142,7 @@ fn search(args: &Args, source: &Source, seed: u64) -> Result<Vec<Setting>, BadIn
     times.sort();
     times.dedup();
     let candidates = Vec::from_iter([None].into_iter().chain(times.into_iter().map(Some)));
-    let is_last = |it: &Setting| !is_given && it.detection_time.is_some() && it.is_safe();
+    let is_last = |it: &Setting| !is_given && it.detection_time.is_some() && it.is_within;
     let mut found = assess(args, source, &candidates, seed, &is_last)?;
     if let [.., (Some(below), _), (Some(above), last)] = &found[..]
         && last.is_safe()
@@ -187,7 +188,8 @@ fn assess(
             _ if is_done.load(Ordering::Relaxed) => {}
             Ok(assessment) => {
                 let candidate = candidates[nth as usize];
-                let setting = Setting::new(candidate, assessment, args.per_week);
+                let gaps = gaps::of(&trials[nth as usize].model(), assessment.simulated);
+                let setting = Setting::new(candidate, assessment, args.per_week, gaps);
                 bar.suspend(|| errln!("  {}", setting.summary()));
                 is_done.store(is_last(&setting), Ordering::Relaxed);
                 found.push((candidate, setting));
@@ -204,6 +206,13 @@ fn assess(
 fn with_detection_time(source: &Source, time: Candidate) -> Result<Trial, BadInput> {
     let mut source = source.clone();
     if let Some(time) = time {
+        // The advice is for every agent.
+        for nth in 0..source.load()?.of(0)?.model().variants.len() {
+            source.replace(
+                &format!("variant.{nth}.detection_time"),
+                Span(time).to_string(),
+            );
+        }
         source.replace("config.detection_time", Span(time).to_string());
     }
     source.load()?.of(0)

@@ -13,6 +13,8 @@ member = [
 ]
 "#;
 
+const THEIRS: &str = "member=[{ name = 'web', count = 3, preset = 'hashicorp' }]";
+
 /// Runs a command on the cluster, and returns its exit code, its output, and the page that it wrote.
 fn ask(command: &str, args: &[&str]) -> (Option<i32>, String, String) {
     let directory = directory();
@@ -147,6 +149,8 @@ fn a_setting_that_takes_no_effect_labels_no_column() {
     for (set, beside) in [
         ("config.detection_time=5s", "config.probe_interval=3s"),
         ("config.preset=hashicorp", "config.detection_time=5s"),
+        (THEIRS, "config.detection_time=5s"),
+        (THEIRS, "config.preset=default"),
     ] {
         let (code, said, _) = ask("run", &["--set", set, "--beside", beside]);
         assert!(
@@ -175,4 +179,50 @@ fn tune_tries_a_fault_that_is_too_rare_to_occur() {
         (Some(1), &"unsafe".into()),
         "{advice}"
     );
+}
+
+#[test]
+fn tune_calls_nothing_safe_that_it_has_not_examined() {
+    for (set, wanted) in [
+        (
+            "fault.0={ for = '50s', partition.side = 1 }",
+            "how often these faults occur",
+        ),
+        (
+            "network.burst={ every = '30d', lasts = '5m', loss = 1 }",
+            "too rare",
+        ),
+        (THEIRS, "do not hold for"),
+    ] {
+        let (code, said, page) = ask(
+            "tune",
+            &[
+                "--set",
+                set,
+                "--effort",
+                "0.001",
+                "--detection-times",
+                "10s",
+            ],
+        );
+        assert!(code == Some(1) && page.contains(wanted), "{said}");
+    }
+}
+
+#[test]
+fn tune_gives_its_detection_time_to_variants_too() {
+    let variant = "variant=[{ nodes = 'all', detection_time = '20s' }]";
+    let (_, advice) = json(
+        "tune",
+        &[
+            "--set",
+            variant,
+            "--effort",
+            "0.001",
+            "--detection-times",
+            "4s",
+        ],
+    );
+    let seconds = advice["settings"][1]["detects_in"].as_f64().unwrap();
+    assert!(seconds < 10.0, "{advice}");
 }

@@ -85,6 +85,12 @@ impl Roster {
         self.0.iter().map(|it| it.preset)
     }
 
+    /// Returns `true` if there are members, and each states this preset.
+    #[must_use]
+    pub fn is_all(&self, preset: Preset) -> bool {
+        !self.is_empty() && self.presets().all(|own| own == Some(preset))
+    }
+
     /// Returns the number of entries without a `count`.
     fn singles(&self) -> usize {
         self.0.iter().filter(|it| it.count.is_none()).count()
