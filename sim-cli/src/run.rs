@@ -14,7 +14,7 @@ use serf_sim_report::beside::{Beside, caveats};
 use serf_sim_report::harm::of_run;
 use serf_sim_report::sides;
 use serf_sim_report::table::{
-    TOO_FEW, columns, heading, number, optional, percentile, rank, seconds, table,
+    TOO_FEW, columns, heading, is_of_sides, number, optional, percentile, rank, seconds, table,
 };
 
 use crate::arguments::{count, pair, pairs_text, seed};
@@ -237,6 +237,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
         }
     }
     let mut totals = report.totals();
+    totals.retain(|(name, _)| !is_of_sides(name));
     totals.sort_by_key(|it| rank(it.0));
     let totals = totals
         .into_iter()

@@ -77,6 +77,11 @@ pub const HARMS: [&str; 9] = [
     "seconds in which views were wrong again",
 ];
 
+/// Returns `true` if a statistic sums up the table of sides, which a single run shows instead.
+pub fn is_of_sides(key: &str) -> bool {
+    key.starts_with("worst side: ")
+}
+
 /// Returns the position of a statistic in a table: harms come first.
 pub fn rank(key: &str) -> usize {
     let harm = HARMS.iter().position(|it| *it == key);

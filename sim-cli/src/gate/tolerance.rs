@@ -1,7 +1,7 @@
 //! `--tolerance`: which statistics are judged, and how strictly.
 
 use serf_sim::scenario::Judging;
-use serf_sim_report::table::{heading, is_named};
+use serf_sim_report::table::{heading, is_named, is_of_sides};
 
 use super::baseline::Entry;
 use super::decision::Rule;
@@ -76,7 +76,10 @@ impl Tolerances {
         let general = self.all.iter().rfind(|it| it.words.is_none());
         // Words such as `event` also select percentiles, which no number of seeds may decide.
         let (tolerance, strict) = match (named, general) {
-            (Some(named), _) => (named.share, !statistic.contains("[s], ")),
+            (Some(named), _) => (
+                named.share,
+                !statistic.contains("[s], ") && !is_of_sides(statistic),
+            ),
             (None, Some(general)) => (general.share, needs_proof),
             (None, None) if self.are_given() => return None,
             (None, None) => (DEFAULT, false),

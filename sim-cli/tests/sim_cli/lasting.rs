@@ -61,3 +61,25 @@ fn the_benchmark_has_a_row_for_each_shape_and_variant() {
     assert!(rows[0]["event_median"].as_f64() < rows[1]["event_median"].as_f64());
     assert!(rows[2]["noticed_after"].as_f64() > Some(4.0), "{rows:?}");
 }
+
+#[test]
+fn the_gate_judges_the_figures_of_sides() {
+    let directory = directory();
+    let path = directory.path();
+    let split = "lasts = '40s'\ncluster = { nodes = 4, joined = true }\nfault = [{ partition.side = '0..2' }]
+        work = [{ every = '1s', event = {} }]";
+    write(path, "split.toml", split);
+    let explore = |options: &str| {
+        let command = format!("explore split.toml --seeds 0..20 --jobs 1 {options}");
+        serf_sim(path, &Vec::from_iter(command.split(' ')))
+    };
+    assert!(explore("--save-baseline base.json").status.success());
+    let errors = text(
+        &explore("--baseline base.json --set config.wires=memberlist --set config.gossip_burst=0")
+            .stderr,
+    );
+    assert!(
+        errors.contains("worse than the baseline: worst side: event latency"),
+        "{errors}"
+    );
+}

@@ -16,7 +16,7 @@ use serf_sim::scenario::{Report, TAIL, Trial};
 use crate::beside::{Beside, caveats};
 use crate::harm;
 use crate::html::{escaped, grid, grouped, list, row, shell};
-use crate::table::{TOO_FEW, heading, number, percentile, rank, seconds};
+use crate::table::{TOO_FEW, heading, is_of_sides, number, percentile, rank, seconds};
 
 pub use panels::Variation;
 
@@ -165,6 +165,7 @@ impl<'a> Page<'a> {
     /// Renders the same statistics as the terminal.
     fn numbers(&self) -> String {
         let mut totals = self.report.totals();
+        totals.retain(|(name, _)| !is_of_sides(name));
         totals.sort_by_key(|it| rank(it.0));
         let tiles: String = totals
             .into_iter()

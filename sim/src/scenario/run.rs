@@ -439,4 +439,5 @@ fn fill(report: &mut Report, world: &World, joining: Usage) {
         report.answered_after = seconds(queries.latencies().to_vec());
     }
     report.add_obligations(world);
+    report.add_worst_side(world);
 }

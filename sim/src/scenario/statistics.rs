@@ -2,7 +2,7 @@
 //!
 //! Summaries, pages and baselines all come from this table, so none has a statistic that is not judged.
 
-use super::impact::Impact;
+use super::impact::{Impact, worst};
 use super::report::{INTERVENTIONS, Report, WRONG_AGAIN, WRONG_VIEWS, quantile};
 
 /// How a regression gate judges a statistic. Lower is always better.
@@ -70,6 +70,8 @@ impl Judging {
 enum Source {
     /// The counter of a check that has the same name.
     Tally,
+    /// This figure of the worst side of the network faults.
+    Side(&'static str),
     Computed(fn(&Report) -> Option<f64>),
 }
 
@@ -140,6 +142,51 @@ const TOTALS: &[(&str, Source, Judging)] = &[
         Source::Computed(|run| Some(run.datagrams_per_node_per_second)),
         Judging::TRAFFIC,
     ),
+    (
+        "worst side: failures of reachable members per node",
+        Source::Side(worst::FAILURES),
+        Judging::COUNT,
+    ),
+    (
+        "worst side: partition noticed after [s]",
+        Source::Side(worst::NOTICED),
+        Judging::TIMEOUT.erratic(),
+    ),
+    (
+        "worst side: per cent not asked",
+        Source::Side(worst::UNASKED),
+        Judging::COUNT,
+    ),
+    (
+        "worst side: per cent without a reply",
+        Source::Side(worst::UNANSWERED),
+        Judging::COUNT,
+    ),
+    (
+        "worst side: per cent of work that never arrived",
+        Source::Side(worst::UNDELIVERED),
+        Judging::COUNT,
+    ),
+    (
+        "worst side: event latency [s], median",
+        Source::Side(worst::TYPICAL_EVENT),
+        Judging::LATENCY.erratic(),
+    ),
+    (
+        "worst side: event latency [s], most",
+        Source::Side(worst::EVENT),
+        Judging::LATENCY.erratic(),
+    ),
+    (
+        "worst side: write latency [s], most",
+        Source::Side(worst::WRITE),
+        Judging::LATENCY.erratic(),
+    ),
+    (
+        "worst side: message latency [s], most",
+        Source::Side(worst::MESSAGE),
+        Judging::LATENCY.erratic(),
+    ),
 ];
 
 impl Report {
@@ -149,6 +196,7 @@ impl Report {
         let values = TOTALS.iter().filter_map(|(name, source, _)| {
             let value = match source {
                 Source::Tally => self.tally(name)? as f64,
+                Source::Side(figure) => self.worst_side(figure)?,
                 Source::Computed(compute) => compute(self)?,
             };
             Some((*name, value))

@@ -4,11 +4,13 @@
 //! - `recorder`: records a run
 //! - `figures`: the result for one side and period
 //! - `bounds`: `[[expect.sides]]`
+//! - `worst`: the statistics of a whole run
 
 mod bounds;
 mod episode;
 mod figures;
 mod recorder;
+pub(super) mod worst;
 
 pub use bounds::SideBounds;
 pub use figures::{Figures, Latencies, Period, Side};
