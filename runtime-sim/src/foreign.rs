@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use async_io::Timer;
 use futures_lite::future::{block_on, poll_once};
-use serf_runtime::testing::Offspring;
 use serf_sim::World;
 
+use crate::offspring::Offspring;
 use crate::wakers::Queue;
 
 pub(crate) const EXPECTED: &str = "the service runs on the simulator's thread";
@@ -14,9 +14,13 @@ pub(crate) const EXPECTED: &str = "the service runs on the simulator's thread";
 pub(crate) const ADVICE: &str = "use `Handle::sleep` or `Handle::timeout` for a timer, and \
                                  `Handle::spawn` for a task or a thread";
 
+fn is_inside_tokio() -> bool {
+    tokio::runtime::Handle::try_current().is_ok()
+}
+
 /// Returns why no simulation can run on this thread.
 pub(crate) fn refusal() -> Option<String> {
-    tokio::runtime::Handle::try_current().is_ok().then(|| {
+    is_inside_tokio().then(|| {
         format!(
             "the simulation was started inside a tokio runtime, whose tasks and timers it would never \
              run; write `#[test]` instead of `#[tokio::test]`, and {ADVICE}"
@@ -24,7 +28,7 @@ pub(crate) fn refusal() -> Option<String> {
     })
 }
 
-/// Returns what to add to a panic of another runtime, whose own advice leads the wrong way.
+/// Returns what to add to a panic or an error of another runtime, whose own advice leads the wrong way.
 pub(crate) fn correction(panic: &str) -> Option<String> {
     let signs = [
         "Tokio 1.x",
@@ -50,6 +54,19 @@ pub(crate) fn intrusion(queue: &Queue, world: &World) -> Option<String> {
     ))
 }
 
+/// Describes a thread or a runtime that a service has started, and that has not ended well.
+pub(crate) fn companion(offspring: Option<&Offspring>) -> Option<String> {
+    if offspring.is_some_and(Offspring::is_unfinished) {
+        return Some(format!(
+            "the service has started a thread that has panicked or is still running, as \
+             `smol::spawn` and a runtime of its own also do; {ADVICE}"
+        ));
+    }
+    is_inside_tokio().then(|| {
+        format!("the service has entered a tokio runtime, whose tasks never run; {ADVICE}")
+    })
+}
+
 /// Describes what a service has left to other threads. Call this once all of its tasks have been dropped.
 ///
 /// A run takes less real time than most timers, so a foreign one is usually cancelled before it fires.
@@ -58,10 +75,8 @@ pub(crate) fn remains(
     offspring: Option<&Offspring>,
     world: &World,
 ) -> Option<String> {
-    if offspring.is_some_and(Offspring::is_unfinished) {
-        return Some(format!(
-            "the service has started a thread that has panicked or is still running; {ADVICE}"
-        ));
+    if let Some(found) = companion(offspring) {
+        return Some(found);
     }
     // A channel that the test keeps may hold a waker too, which is harmless.
     if queue.has_lent_wakers() {

@@ -67,6 +67,7 @@ mod explain;
 mod faults;
 mod foreign;
 mod log;
+mod offspring;
 mod process;
 mod program;
 mod shrink;

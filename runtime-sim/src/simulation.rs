@@ -1,13 +1,13 @@
 //! Runs a service on every node of a scenario, and checks it.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serf_runtime::Handle;
-use serf_runtime::testing::{self, Offspring, Purpose};
+use serf_runtime::testing::{self, Purpose};
 use serf_sim::check::Check;
 use serf_sim::scenario::{Report, Trial};
 use serf_sim::{Failure, World};
@@ -17,6 +17,7 @@ use crate::checks::{Configure, FinalCheck, Invariant, Test, conclude};
 use crate::cluster::Cluster;
 use crate::log::subscriber;
 use crate::log::timeline::{NODE_FILTER, Timeline};
+use crate::offspring::Offspring;
 use crate::program::{APPLICATION, Entered};
 use crate::{Result, explain, foreign};
 
@@ -27,6 +28,8 @@ use crate::{Result, explain, foreign};
 #[must_use]
 pub struct Simulation<S> {
     launch: Launch,
+    /// Whether `start` has returned a state on any node.
+    has_started: Rc<Cell<bool>>,
     grace_period: Duration,
     configure: Vec<Configure>,
     invariants: Vec<Invariant<S>>,
@@ -48,11 +51,15 @@ impl<S: 'static> Simulation<S> {
         F: fmt::Display + 'static,
     {
         let service = Rc::new((start, run));
+        let has_started = Rc::new(Cell::new(false));
+        let of_services = Rc::clone(&has_started);
         let launch: Launch = Box::new(move |handle, cell| {
+            let has_started = Rc::clone(&of_services);
             let service = Rc::clone(&service);
             Box::pin(async move {
                 let (start, run) = &*service;
                 let state = start(handle).await.map_err(|error| error.to_string())?;
+                has_started.set(true);
                 let state = cell.get_or_init(|| Box::new(state)).downcast_ref();
                 let ran = run(state.expect("the cell holds this state")).await;
                 Ok(ran.map_err(|error| error.to_string())?)
@@ -60,6 +67,7 @@ impl<S: 'static> Simulation<S> {
         });
         Self {
             launch,
+            has_started,
             grace_period: GRACE_PERIOD,
             configure: Vec::new(),
             invariants: Vec::new(),
@@ -133,6 +141,7 @@ impl<S: 'static> Simulation<S> {
     ///
     /// - a task panics;
     /// - the service returns an error, unless the simulator has stopped its node or makes it leave;
+    /// - the service starts on no node;
     /// - a task can never finish, or keeps running without letting time pass;
     /// - the service is seen to use a timer, a task or a thread that does not come from its handle.
     ///
@@ -175,7 +184,7 @@ impl<S: 'static> Simulation<S> {
             checks.push(Box::new(serf_sim::chronicle::Chronicle::default()));
         }
         Timeline::begin(keeps_lines);
-        let logging = subscriber::install(is_quiet)
+        let logging = subscriber::install(is_quiet, purpose.map(|_| seed))
             .map_err(|found| refuse("the environment is valid", found))?;
         let (mut report, world, ended) = self.play(scenario, seed, checks);
         drop(logging);
@@ -214,6 +223,8 @@ impl<S: 'static> Simulation<S> {
         let offspring = Offspring::watch();
         let entered = Entered::new(test.clone());
         let (report, mut world) = scenario.run_hosting(seed, checks, APPLICATION);
+        // A service may end its threads when it stops, before they have done their work.
+        let companion = foreign::companion(offspring.as_ref());
         let mut ended = match report.failure.clone() {
             Some(wrong) => Err(world.failure(&wrong.expected, wrong.found)),
             None => conclude(&test, self.after_healing, scenario, &mut world),
@@ -221,7 +232,12 @@ impl<S: 'static> Simulation<S> {
         test.borrow_mut().bridge.kill_all(&mut world);
         drop((entered, test));
 
-        if let Some(found) = foreign::remains(&queue, offspring.as_ref(), &world) {
+        if ended.is_ok() && !self.has_started.get() {
+            let found = "`start` has not returned on any node, so `run` was never called";
+            ended = Err(world.failure("a service starts", found.to_owned()));
+        }
+        let remains = || foreign::remains(&queue, offspring.as_ref(), &world);
+        if let Some(found) = companion.or_else(remains) {
             match &mut ended {
                 Ok(()) => ended = Err(world.failure(foreign::EXPECTED, found)),
                 Err(failure) if failure.found.contains(foreign::ADVICE) => {}

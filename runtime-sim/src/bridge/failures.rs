@@ -56,7 +56,8 @@ impl Bridge {
                 let has_asked = instance.is_some_and(|it| it.history.has_asked_to_stop);
                 let is_excused = (has_stopped || is_leaving) && !has_asked;
                 if !is_excused {
-                    world.fail(NO_ERROR, format!("{task} failed: {error}"));
+                    let advice = foreign::correction(&error).unwrap_or_default();
+                    world.fail(NO_ERROR, format!("{task} failed: {error}{advice}"));
                 }
             }
             Trouble::Panic(panic) if has_stopped => {

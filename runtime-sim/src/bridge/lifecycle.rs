@@ -118,6 +118,8 @@ impl Bridge {
             let contents = disk.close(&world.process(node), instance.hosted.is_none());
             self.saved.insert(node, contents);
         }
+        // A destructor may block on a call to its node, which must then fail.
+        timeline::discard(instance.as_mut().and_then(|it| it.hosted.take()));
         while let Some(future) = self.executor.remove_task(node) {
             timeline::discard(future);
         }

@@ -19,7 +19,9 @@ use super::timeline::{self, Line, NODE_FILTER, Place};
 const LEVEL: &str = "SERF_LOG";
 
 /// Becomes this thread's subscriber until the guard is dropped. If `is_quiet`, lines are only kept.
-pub(crate) fn install(is_quiet: bool) -> Result<DefaultGuard, String> {
+///
+/// A sweep passes its `seed`, with which each printed line begins, since its threads print at the same time.
+pub(crate) fn install(is_quiet: bool, seed: Option<u64>) -> Result<DefaultGuard, String> {
     // While a process has one subscriber, tracing asks only the thread that first reaches a log statement whether
     // it is wanted. Another test could then disable it for this one.
     static SECOND: OnceLock<Dispatch> = OnceLock::new();
@@ -43,6 +45,7 @@ pub(crate) fn install(is_quiet: bool) -> Result<DefaultGuard, String> {
         logger.kept = level.max(LevelFilter::INFO);
     }
     logger.printed = level;
+    logger.prefix = seed.map_or(String::new(), |seed| format!("seed {seed}:"));
     logger.outer = outer;
     logger.is_quiet = is_quiet;
     Ok(dispatcher::set_default(&Dispatch::new(logger)))
@@ -50,6 +53,7 @@ pub(crate) fn install(is_quiet: bool) -> Result<DefaultGuard, String> {
 
 struct Logger {
     printed: LevelFilter,
+    prefix: String,
     kept: LevelFilter,
     /// The subscriber that the test had. It manages all spans.
     outer: Dispatch,
@@ -61,6 +65,7 @@ impl Logger {
     fn off() -> Self {
         Self {
             printed: LevelFilter::OFF,
+            prefix: String::new(),
             kept: LevelFilter::OFF,
             outer: Dispatch::none(),
             is_quiet: true,
@@ -127,7 +132,7 @@ impl Subscriber for Logger {
                 place: Place::current(),
                 text: text_of(event),
             };
-            println!("{line}");
+            println!("{}{line}", self.prefix);
         }
         // The outer subscriber expects to be asked once for each event.
         if !self.wants(metadata) || self.outer.enabled(metadata) {

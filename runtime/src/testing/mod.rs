@@ -6,7 +6,6 @@
 #![cfg_attr(not(feature = "internal"), allow(dead_code, unreachable_pub))]
 
 mod attempt;
-mod offspring;
 pub mod panics;
 mod parallel;
 mod seeds;
@@ -20,7 +19,6 @@ pub use sweep::{SeedError, command, describe, sweep};
 #[cfg(feature = "internal")]
 pub use self::{
     attempt::Attempt,
-    offspring::Offspring,
     parallel::{on_threads, sweep_in_parallel},
     seeds::show_progress,
     transcript::{Purpose, explain, purpose, record_step},

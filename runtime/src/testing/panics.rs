@@ -8,7 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::panic::{self, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 thread_local! {
     /// The panics on this thread, oldest first.
@@ -81,6 +81,14 @@ pub fn text(payload: &(dyn Any + Send)) -> &str {
     formatted.or(literal).unwrap_or("panic")
 }
 
+/// Calls `observer` on each thread that panics while there is a [`Watch`]. Only the first one is kept.
+#[cfg(feature = "internal")]
+pub fn observe_all_threads(observer: fn()) {
+    OBSERVER.get_or_init(|| observer);
+}
+
+static OBSERVER: OnceLock<fn()> = OnceLock::new();
+
 static INSTALLED: AtomicBool = AtomicBool::new(false);
 
 /// Our panic hook. It is dropped if the program replaces it, and the next watch installs it again.
@@ -107,7 +115,9 @@ impl Hook {
         };
         // The record is gone while a thread ends, and so is its simulation.
         let _ending = PANICS.try_with(|panics| panics.borrow_mut().push(panic));
-        super::offspring::note_panic();
+        if let Some(observer) = OBSERVER.get() {
+            observer();
+        }
         if !IS_SILENT.get() {
             (self.previous)(info);
         }

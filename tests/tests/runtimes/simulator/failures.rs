@@ -143,6 +143,14 @@ fn an_invariant_that_never_sees_a_service_fails_the_run() {
 }
 
 #[test]
+fn a_service_that_never_starts_fails_a_run_without_checks() {
+    let start = async |node: Handle| node.join_retrying(&["misspelt"], SECOND).await.map(drop);
+    let stuck = Simulation::new(start, async |(): &()| -> Result { Ok(()) });
+    let failure = stuck.run(&scenario(3, ""), 1).unwrap_err();
+    assert_mentions(&failure.found, &["`run` was never called"]);
+}
+
+#[test]
 fn the_check_after_healing_is_never_skipped() {
     let run = |service: Simulation<Handle>, keys| {
         let checked = service.after_healing(async |_| Err("it has run".into()));

@@ -35,6 +35,8 @@ fn tokios_panics_say_what_to_use() {
         Ok(())
     });
     assert_mentions(&failure, &["do not add a runtime", "Handle::sleep"]);
+    let failure = failure_of(async |_| Ok(tokio::runtime::Handle::try_current().map(drop)?));
+    assert_mentions(&failure, &["do not add a runtime"]);
 }
 
 #[tokio::test]
@@ -81,6 +83,26 @@ fn a_thread_that_still_runs_or_has_panicked_fails_the_run() {
         Ok(())
     });
     assert_mentions(&failure, &["has started a thread"]);
+}
+
+#[test]
+fn a_thread_with_a_name_of_its_own_fails_the_run() {
+    let failure = failure_of(async |_| {
+        let named = thread::Builder::new().name("worker".to_owned());
+        let _ = named.spawn(|| panic!("unnoticed"))?.join();
+        Ok(())
+    });
+    assert_mentions(&failure, &["has started a thread"]);
+}
+
+#[test]
+fn a_runtime_that_ends_with_its_service_fails_the_run() {
+    let failure = failure_of(async |node| {
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        let _runtime = builder.worker_threads(1).build()?;
+        Ok(node.ended().await?)
+    });
+    assert_mentions(&failure, &["has started a thread", "Handle::spawn"]);
 }
 
 #[test]

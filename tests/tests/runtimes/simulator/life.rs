@@ -89,6 +89,7 @@ impl Drop for LastWords {
         if is_crashing() {
             put(&self.1, "dropped");
             let _ = block_on(self.1.flush());
+            let _ = block_on(self.0.set_state("key", "dropped"));
             self.0.spawn(async { panic!("it runs after its end") });
             panic!("dropped without a hand-over");
         }

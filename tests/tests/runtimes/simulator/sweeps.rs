@@ -164,7 +164,7 @@ fn log_lines_have_their_node_and_time_and_one_variable_selects_nodes() {
     let lines = |variable| {
         let log = output_with(&[("SERF_SEEDS", "1"), variable]);
         let count = |node| {
-            log.matches(&format!("2.000000s {node} INFO awake number=7"))
+            log.matches(&format!("seed 1:  2.000000s {node} INFO awake number=7"))
                 .count()
         };
         [count("node-0"), count("node-1")]
