@@ -28,6 +28,8 @@
 //! - `rpc_server`, `mdns`: the agent's side of RPC; finding peers by multicast DNS
 //! - `agent`: the state that its parts share: node, coalesced events, tags, health, member history
 //! - `scenario`: a cluster or a configuration as a scenario for the simulator
+//! - `demo`: a small cluster to look at
+//! - `reachability`: which paths between members are broken, and what explains that
 //! - [`config`]: from flags and files to settings
 //! - [`rpc`]: the RPC protocol and its client
 //! - `template`, `dns`: files and names that follow the catalogue
@@ -38,7 +40,6 @@
 //! - `catch_up`: whether the agent has caught up with its cluster since it started
 //! - `signing`, `bans`: signed events and queries; the cluster's ban list
 //! - `seeds`: seeds from SRV records and commands
-//! - `demo`: a small cluster to look at
 //! - [`log`], [`syslog`], `level`, `printer`: the log; output that never blocks
 //! - `store`, `shell`: the file that outlasts a restart; child processes
 //! - [`duration`], `text`, `refusal`: Go's durations; remote text on one line; error messages
@@ -66,6 +67,7 @@ mod level;
 pub mod log;
 mod mdns;
 mod printer;
+mod reachability;
 mod refusal;
 pub mod rpc;
 mod rpc_server;

@@ -23,7 +23,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The cluster is split, and its smallest part has {{ $value }} members
-          description: Compare serf_members_alive by instance to find the sides. Check the network, seeds and keys between them.
+          description: Run `serf reachability -explain` to find the sides. Check the network, seeds and keys between them.
       - alert: SerfMajorityLost
         # This needs the metrics of only one side.
         expr: count by (job) (serf_health_reason{reason="minority"} == 1 or serf_health_warning{warning="even-split"} == 1)
@@ -31,15 +31,25 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} agents have lost half of their cluster or more"
-          description: They are cut off, or the others have failed. Run `serf why` on one of them.
+          description: They are cut off, or the others have failed. Run `serf reachability -explain` on one of them.
       - alert: SerfPartialPartition
         # An agent knows only the paths that it has used lately, so the window bridges gaps.
-        expr: count by (job) (max_over_time(serf_health_warning{warning="partial-partition"}[1m]) == 1)
-        for: 3m
+        expr: >-
+          count by (job) (count by (job, instance) (
+            max_over_time(serf_health_warning{warning=~"no-tcp|partial-partition"}[1m]) == 1
+          ))
+        for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} agents reach some members only through a relay"
-          description: Serf keeps working, but other traffic between these hosts may not. Run `serf why` on one of them.
+          summary: "{{ $value }} agents cannot reach some live members directly"
+          description: Serf keeps working, but other traffic between these hosts may not. Run `serf reachability -explain`.
+      - alert: SerfMemberLossy
+        expr: count by (job, member) (max_over_time(serf_member_lossy[1m]))
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Member {{ $labels.member }} keeps missing probes
+          description: It loses packets or stalls. Check its link and its load.
       - alert: SerfMemberFailed
         # A majority must agree, because an agent that is cut off sees all others fail.
         # It is a majority of all agents: above 1,024 members, not every live one has a series.
@@ -129,7 +139,7 @@ groups:
           description: /healthz has the details.
       - alert: SerfAgentNeedsAttention
         # The omitted warnings have alerts of their own.
-        expr: serf_health_warning{warning!~"even-split|handler-failed|old-key|partial-partition|template"} == 1
+        expr: serf_health_warning{warning!~"even-split|handler-failed|no-tcp|old-key|partial-partition|template|unstable-members"} == 1
         for: 2m
         labels: { severity: warning }
         annotations:

@@ -20,8 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// forced leave for five minutes.
 const POLLS_PER_REVIEW: u64 = 12;
 
-pub(super) struct Condition {
-    code: &'static str,
+pub(crate) struct Condition {
+    pub(crate) code: &'static str,
     text: String,
     /// Whether it makes the agent degraded, or is only a warning.
     pub(super) degrades: bool,
@@ -32,6 +32,12 @@ pub(super) struct Condition {
 impl Condition {
     pub(super) fn message(&self) -> String {
         format!("{}: {}", self.code, self.text)
+    }
+
+    pub(super) fn sentence(&self) -> String {
+        let mut letters = self.text.chars();
+        let first = letters.next().unwrap_or_default().to_ascii_uppercase();
+        format!("{first}{}.", letters.as_str())
     }
 
     /// Returns a warning that names its members, if it has any.
@@ -46,7 +52,7 @@ impl Condition {
 }
 
 impl Agent {
-    pub(super) fn conditions(&self, stats: &Stats) -> Vec<Condition> {
+    pub(crate) fn conditions(&self, stats: &Stats) -> Vec<Condition> {
         let snapshot = self.catalogue.current().unwrap_or_default();
         let unreachable = Condition::warning(
             "unreachable-backends",
@@ -62,16 +68,41 @@ impl Agent {
                 .map(Name::to_string)
                 .collect(),
         );
-        [
-            self.minority(stats.alive),
-            cut_off(stats),
-            relayed(stats),
-            unreachable,
-            behind,
-        ]
-        .into_iter()
-        .flatten()
-        .collect()
+        let mut conditions = self.network_conditions(stats);
+        conditions.extend(unreachable);
+        conditions.extend(behind);
+        conditions
+    }
+
+    /// Returns the conditions that `serf reachability -explain` explains.
+    pub(crate) fn network_conditions(&self, stats: &Stats) -> Vec<Condition> {
+        let mut conditions = Vec::from_iter(self.minority(stats.alive));
+        conditions.extend(detoured(stats));
+        // An agent that is cut off cannot connect to the members that it still lists as alive.
+        if stats.reachability.side != Side::CutOff {
+            let peers = self.reporter.peers_without_tcp();
+            conditions.extend(Condition::warning(
+                "no-tcp",
+                "this agent cannot connect to the gossip port of these live members",
+                peers.iter().map(Name::to_string).collect(),
+            ));
+        }
+        conditions.extend(self.conditions_that_no_report_shows(stats));
+        conditions
+    }
+
+    pub(super) fn conditions_that_no_report_shows(
+        &self,
+        stats: &Stats,
+    ) -> impl Iterator<Item = Condition> + use<> {
+        let mut unstable = self.catalogue.flapping();
+        unstable.extend(self.losses.members());
+        let unstable = Condition::warning(
+            "unstable-members",
+            "these members keep missing probes, or keep failing and returning",
+            unstable.iter().map(Name::to_string).collect(),
+        );
+        [cut_off(stats), unstable].into_iter().flatten()
     }
 
     fn minority(&self, alive: usize) -> Option<Condition> {
@@ -96,22 +127,9 @@ impl Agent {
     /// Returns the history of a member, or of all if the name is empty, followed by the conditions that
     /// concern it now.
     pub(crate) async fn history(&self, member: &str) -> Result<Vec<Happening>, Stopped> {
-        let local = self.handle.name().as_str();
-        let subject = if member.is_empty() { local } else { member };
-        let now = jiff::Timestamp::now().as_millisecond();
+        let conditions = self.conditions(&self.handle.stats().await?);
         let mut history = self.stories.of(member);
-        for condition in self.conditions(&self.handle.stats().await?) {
-            if subject == local || condition.members.iter().any(|name| name == subject) {
-                history.push(Happening {
-                    node: subject.to_owned(),
-                    time: now,
-                    event: condition.code.to_owned(),
-                    cause: condition.text,
-                    count: 1,
-                    since: now,
-                });
-            }
-        }
+        history.extend(about(conditions, member, self.handle.name()));
         Ok(history)
     }
 
@@ -137,25 +155,49 @@ fn cut_off(stats: &Stats) -> Option<Condition> {
     })
 }
 
-fn relayed(stats: &Stats) -> Option<Condition> {
+fn detoured(stats: &Stats) -> Option<Condition> {
     let mut members = Vec::new();
     let mut relays = BTreeSet::new();
     for detour in &stats.reachability.detours {
+        members.push(detour.member.to_string());
         if let PeerPath::Relay(relay) = &detour.path {
-            members.push(detour.member.to_string());
             relays.insert(relay);
         }
     }
+    let route = if relays.is_empty() {
+        "over TCP".to_owned()
+    } else {
+        format!("through {}", text::list(&Vec::from_iter(relays)))
+    };
     (!members.is_empty()).then(|| Condition {
         code: "partial-partition",
         text: format!(
-            "this agent cannot reach {} directly; gossip goes through {}",
+            "this agent cannot reach {} directly over UDP; Serf's traffic goes {route}",
             text::list(&members),
-            text::list(&Vec::from_iter(relays))
         ),
         degrades: false,
         members,
     })
+}
+
+/// Returns the conditions that concern a member, or all if the name is empty, as entries of its history.
+pub(crate) fn about(conditions: Vec<Condition>, member: &str, local: &str) -> Vec<Happening> {
+    let subject = if member.is_empty() { local } else { member };
+    let now = jiff::Timestamp::now().as_millisecond();
+    let mut entries = Vec::new();
+    for condition in conditions {
+        if subject == local || condition.members.iter().any(|name| name == subject) {
+            entries.push(Happening {
+                node: subject.to_owned(),
+                time: now,
+                event: condition.code.to_owned(),
+                cause: condition.text,
+                count: 1,
+                since: now,
+            });
+        }
+    }
+    entries
 }
 
 /// Logs each condition when it begins and ends, until the node stops.

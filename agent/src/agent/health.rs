@@ -118,10 +118,10 @@ impl Signs {
         probes.push_back((member, now));
     }
 
-    /// Returns the number of members that datagrams do not reach.
-    fn unreached(&self, now: Instant) -> usize {
+    /// Returns the number of members that datagrams do not reach, not even through a relay.
+    fn unreached(&self, now: Instant, is_relayed: impl Fn(&Name) -> bool) -> usize {
         let mut probes = lock(&self.unreached);
-        probes.retain(|(_, time)| now - *time < REMEMBERED);
+        probes.retain(|(member, time)| now - *time < REMEMBERED && !is_relayed(member));
         if probes.len() < ONE_WAY_PROBES {
             return 0;
         }
@@ -141,11 +141,13 @@ impl Signs {
         let over_streams = detours
             .filter(|detour| detour.path == PeerPath::Stream)
             .count();
+        let is_relayed =
+            |member: &Name| matches!(stats.reachability.path(member), PeerPath::Relay(_));
         judge(&State {
             alive: stats.alive,
             failed: stats.failed,
             score: stats.health_score,
-            unreached: self.unreached(Instant::now()).max(over_streams),
+            unreached: self.unreached(Instant::now(), is_relayed).max(over_streams),
             cannot_decrypt: stats.cannot_decrypt,
             leaving,
         })
@@ -195,9 +197,19 @@ mod tests {
         let now = Instant::now();
         for (member, unreached) in [("a", 0), ("b", 0), ("a", 2)] {
             signs.record(Name::new(member).unwrap(), now);
-            assert_eq!(signs.unreached(now), unreached);
+            assert_eq!(signs.unreached(now, |_| false), unreached);
         }
-        assert_eq!(signs.unreached(now + REMEMBERED), 0);
+        assert_eq!(signs.unreached(now + REMEMBERED, |_| false), 0);
+    }
+
+    #[test]
+    fn probes_that_preceded_a_relay_do_not_degrade_health() {
+        let signs = Signs::default();
+        let now = Instant::now();
+        for member in ["a", "b", "c"] {
+            signs.record(Name::new(member).unwrap(), now);
+        }
+        assert_eq!(signs.unreached(now, |_| true), 0);
     }
 
     #[test]

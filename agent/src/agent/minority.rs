@@ -4,7 +4,7 @@
 //! those that asked to be forgotten. So a failed member counts as *lost* until it returns, is forced to
 //! leave, or a new member takes its place.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use serf_core::{Cause, MemberEventKind, Name};
@@ -68,9 +68,17 @@ impl LostMembers {
     }
 
     pub(super) fn names(&mut self, now: Instant) -> Vec<Name> {
+        self.ages(now).into_keys().collect()
+    }
+
+    /// Returns the lost members, with the time since each has failed.
+    pub(super) fn ages(&mut self, now: Instant) -> BTreeMap<Name, Duration> {
         self.members
             .retain(|(_, failed)| now - *failed < self.limit);
-        self.members.iter().map(|(name, _)| name.clone()).collect()
+        let members = self.members.iter();
+        members
+            .map(|(name, failed)| (name.clone(), now - *failed))
+            .collect()
     }
 }
 

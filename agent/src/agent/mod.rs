@@ -6,6 +6,7 @@ pub(crate) mod announcer;
 pub(crate) mod applied;
 pub(crate) mod audit;
 pub(crate) mod conditions;
+pub(crate) mod diagnosis;
 pub(crate) mod dissemination;
 pub(crate) mod events;
 pub(crate) mod health;
@@ -40,6 +41,7 @@ use crate::config::{Secrets, Settings};
 use crate::event::AgentEvent;
 use crate::handler::Handlers;
 use crate::log::Log;
+use crate::reachability::Reporter;
 use crate::signing::Verifier;
 use crate::sync::lock;
 use crate::telemetry::{Reading, Telemetry, of_health, of_process, of_services};
@@ -81,6 +83,8 @@ pub(crate) struct Agent {
     pub(crate) seeds: Mutex<Vec<String>>,
     signs: Signs,
     lost: Mutex<minority::LostMembers>,
+    pub(crate) reporter: Arc<Reporter>,
+    surveys: diagnosis::Surveys,
     address: address::OwnAddress,
     key_age: KeyAge,
     pub(crate) rotation: Arc<rotation::Rotation>,
@@ -110,6 +114,8 @@ impl Agent {
             address: address::OwnAddress::new(&handle),
             rotation: rotation::Rotation::start(handle.clone(), settings, store.clone()),
             bans: Bans::new(handle.clone(), node_store.clone()),
+            reporter: Reporter::new(handle.clone()),
+            surveys: diagnosis::Surveys::default(),
             handle,
             log,
             events: broadcast::Sender::new(EVENTS_KEPT),

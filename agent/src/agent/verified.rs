@@ -6,6 +6,7 @@ use serf_core::{Event, NoAnswer};
 
 use super::accepted::AcceptedEvents;
 use super::{Agent, applied};
+use crate::reachability;
 use crate::signing::{Kind, Message, Signed};
 
 /// Sends the events of RPC and HTTP clients, unless this agent would refuse them itself.
@@ -78,6 +79,12 @@ impl Agent {
             && *query.name == *applied::QUERY_NAME
         {
             applied::respond(Arc::clone(self), query.clone());
+            return None;
+        }
+        if let Event::Query(query) = &event
+            && *query.name == *reachability::QUERY_NAME
+        {
+            Arc::clone(&self.reporter).respond(query.clone());
             return None;
         }
         if let Event::User(event) = &event

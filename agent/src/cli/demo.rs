@@ -10,8 +10,8 @@ use crate::config::{Document, RawConfig};
 use crate::daemon::{Source, run};
 use crate::demo::Demo;
 
-/// Runs a small cluster in one process, with a web page on which you can stop nodes and watch
-/// failure detection. It installs nothing and leaves no files.
+/// Runs a small cluster in one process, with a web page on which you can stop nodes, cut the
+/// network and watch failure detection. It installs nothing and leaves no files.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf demo")]
 pub(super) struct Demonstration {
@@ -35,7 +35,7 @@ impl Run for Demonstration {
         let demo = Arc::new(Demo::start(gossip, token).await?);
         let flags = RawConfig {
             node_name: "lb1".to_owned(),
-            tags: [("role".to_owned(), "lb".to_owned())].into(),
+            tags: serf_core::tags::of([("role", "lb"), ("zone", "c")]),
             profile: "local".to_owned(),
             bind: gossip.to_string(),
             rpc_addr: rpc.to_string(),
@@ -54,9 +54,10 @@ impl Run for Demonstration {
         let serf = serf.display();
         say(format_args!(
             "A cluster of nine nodes is running in this process. Open\n\n    http://{http}/\n\n\
-             to stop a node and watch the others detect it, or run in another terminal:\n\n    \
+             to stop a node or cut the network, and watch the others detect it. Or run in another terminal:\n\n    \
              {serf} members -rpc-addr {rpc}\n    \
-             {serf} why -rpc-addr {rpc} web1\n\nPress Ctrl-C to exit."
+             {serf} why -rpc-addr {rpc} web1\n    \
+             {serf} reachability -explain -rpc-addr {rpc}\n\nPress Ctrl-C to exit."
         ));
         Ok(run(source, Some(demo)).await?)
     }

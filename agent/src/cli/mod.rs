@@ -73,7 +73,7 @@ const COMMANDS: &[Entry] = &[
     Entry::of::<queue::Queue>("queue", "Lists or purges the events that wait for handlers"),
     Entry::of::<reachability::Reachability>(
         "reachability",
-        "Tests whether all live members are reachable",
+        "Tests whether members are reachable, and explains partitions",
     ),
     Entry::of::<reload::Reload>("reload", "Reloads the configuration of a running agent"),
     Entry::of::<render::Render>("render", "Renders a template with an agent's current data"),

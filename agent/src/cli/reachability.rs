@@ -1,22 +1,32 @@
 //! `serf reachability`
 
+mod explanation;
+
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Instant;
 
 use super::command::{Failure, Run, interrupts};
-use super::output::say;
+use super::output::{Format, complain, say};
 use super::remote::{Remote, failed};
+use crate::rpc::Client;
 use crate::rpc::protocol::{QueryRequest, query};
 
 /// Tests network reachability by asking all members for an acknowledgement. Exits with 0 only if
-/// exactly the live members respond.
+/// exactly the live members respond. With -explain, says what is broken between any members, and
+/// exits with 0 only if it finds nothing.
 #[derive(Debug, clap::Parser)]
 #[command(name = "serf reachability")]
 pub(super) struct Reachability {
     /// Show each acknowledgement and the elapsed time
     #[arg(long)]
     verbose: bool,
+    /// Name the broken paths, and draw a matrix grouped by the tag or subnet that explains them
+    #[arg(long)]
+    explain: bool,
+    /// Output format of -explain: text or json
+    #[arg(long)]
+    format: Option<String>,
     #[command(flatten)]
     remote: Remote,
     /// Ignored
@@ -36,6 +46,13 @@ struct Test {
 
 impl Run for Reachability {
     async fn run(self) -> Result<ExitCode, Failure> {
+        if self.explain {
+            let format = Format::parse(self.format.as_deref().unwrap_or("text"))?;
+            return explanation::run(&self.remote.connect().await?, format).await;
+        }
+        if self.format.is_some() {
+            return Err(Failure::Usage("-format needs -explain".to_owned()));
+        }
         let client = self.remote.connect().await?;
         let members = client.members().await;
         let members = members.map_err(failed("Error getting members"))?;
@@ -89,10 +106,21 @@ impl Run for Reachability {
         for line in lines {
             say(line);
         }
+        warn_of_conditions(&client).await;
         Ok(match passed {
             true => ExitCode::SUCCESS,
             false => ExitCode::FAILURE,
         })
+    }
+}
+
+/// Relays hide a partial partition from this test, and so does a failure that has been detected.
+async fn warn_of_conditions(client: &Client) {
+    let stats = client.stats().await.unwrap_or_default();
+    if let Some(codes) = stats.get("agent").and_then(|agent| agent.get("network")) {
+        complain(format_args!(
+            "Warning: this agent reports {codes}; run `serf reachability -explain`"
+        ));
     }
 }
 

@@ -7,6 +7,7 @@ use tokio::net::TcpListener;
 use super::addresses;
 use super::console::shown_addr;
 use crate::agent::Agent;
+use crate::agent::diagnosis::Observer;
 use crate::agent::verified::EventSender;
 use crate::config::Discovery;
 use crate::demo::Demo;
@@ -32,6 +33,7 @@ pub(super) async fn start(
         },
         names,
     };
+    let for_conditions = Arc::clone(agent);
     let for_health = Arc::clone(agent);
     let for_metrics = Arc::clone(agent);
     let for_readiness = Arc::clone(agent);
@@ -43,6 +45,8 @@ pub(super) async fn start(
         bans: Arc::clone(&agent.bans),
         node: agent.handle.clone(),
         announcer: Arc::clone(&agent.announcer),
+        paths: Observer(Arc::clone(agent)),
+        conditions: Box::new(move |stats| for_conditions.conditions(stats)),
         health: Box::new(move |stats| for_health.health(stats)),
         unready_reasons: Box::new(move |stats| for_readiness.unready_reasons(stats)),
         metrics: Box::new(move |stats| for_metrics.read(stats)),

@@ -122,6 +122,7 @@ fn spawn_watchers(agent: &Arc<Agent>, settings: &Settings) {
     tokio::spawn(audit::watch(Arc::clone(agent)));
     tokio::spawn(conditions::watch(Arc::clone(agent)));
     tokio::spawn(dissemination::watch(Arc::clone(agent)));
+    tokio::spawn(Arc::clone(&agent.reporter).watch());
     tokio::spawn(pings::watch(Arc::clone(agent)));
     if settings.snapshot.is_some() {
         tokio::spawn(storage::watch(Arc::clone(agent)));

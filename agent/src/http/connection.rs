@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use super::answer::{Answer, STALLED};
 use super::limits::READ_TIMEOUT;
 use super::probes::HEALTH_PATHS;
-use super::routes::{Server, answer};
+use super::routes::{REACHABILITY, Server, answer};
 use crate::agent::audit::Client;
 use crate::connection_limit::ConnectionLimit;
 
@@ -119,7 +119,9 @@ async fn expired(mut activity: watch::Receiver<bool>, connections: &ConnectionLi
 
 /// Answers a request. Listings take turns; health checks and writes do not queue behind them.
 async fn respond(request: Request<Incoming>, client: &Client, server: &Server) -> Answer {
-    if request.method() == Method::POST || HEALTH_PATHS.contains(&request.uri().path()) {
+    let path = request.uri().path();
+    // A diagnosis is small, and must not hold up listings and metrics while it waits for members.
+    if request.method() == Method::POST || HEALTH_PATHS.contains(&path) || path == REACHABILITY {
         return answer(request, client, server).await;
     }
     let permit = Arc::clone(&server.limits.responses).acquire_owned().await;

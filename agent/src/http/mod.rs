@@ -31,6 +31,8 @@ use tokio::net::TcpListener;
 
 use crate::agent::accepted::AcceptedEvents;
 use crate::agent::announcer::Announcer;
+use crate::agent::conditions::Condition;
+use crate::agent::diagnosis::Observer;
 use crate::agent::health::Health;
 use crate::agent::story::Stories;
 use crate::agent::verified::EventSender;
@@ -62,6 +64,8 @@ pub(crate) struct Backend {
     pub(crate) node: Handle,
     /// Changes this agent's services.
     pub(crate) announcer: Arc<Announcer>,
+    pub(crate) paths: Observer,
+    pub(crate) conditions: Report<Vec<Condition>>,
     pub(crate) health: Report<Health>,
     pub(crate) unready_reasons: Report<Vec<&'static str>>,
     pub(crate) metrics: Report<Vec<Reading>>,

@@ -15,6 +15,7 @@ const PAGE: &str = concat!(
     include_str!("page/map.js"),
     include_str!("page/services.js"),
     include_str!("page/activity.js"),
+    include_str!("page/network.js"),
     include_str!("page/agent.js"),
     include_str!("page/main.js"),
     "</script>\n",

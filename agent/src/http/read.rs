@@ -8,9 +8,12 @@ use serde_json::{Map, Value, json};
 use serf_core::{Status, Tags};
 use serf_tokio::Handle;
 
+use super::Backend;
 use super::answer::{Refusal, Reply, json};
 use super::params::Params;
 use super::roster::{Entry, Roster, timestamp};
+use crate::agent::conditions;
+use crate::agent::diagnosis::Observer;
 use crate::agent::state::Wanted;
 use crate::bans::Bans;
 use crate::catalogue::{Host, Snapshot, Trust};
@@ -215,12 +218,19 @@ pub(super) async fn states(
 }
 
 /// Returns the history of one member or of all.
-pub(super) async fn why(roster: &Roster, query: Option<&str>) -> Result<Reply, Refusal> {
+pub(super) async fn why(
+    roster: &Roster,
+    backend: &Backend,
+    query: Option<&str>,
+) -> Result<Reply, Refusal> {
     let params = Params::parse(query, &["node"])?;
     let node = params.last("node").unwrap_or_default();
     let snapshot = roster.snapshot().await.unwrap_or_default();
     let status = snapshot.directory.host(node).map(|host| host.status);
-    let history = roster.stories.of(node);
+    let mut history = roster.stories.of(node);
+    let stats = backend.node.stats().await.map_err(Refusal::unavailable)?;
+    let conditions = (backend.conditions)(&stats);
+    history.extend(conditions::about(conditions, node, backend.node.name()));
     if !node.is_empty() && status.is_none() && history.is_empty() {
         let text = format!("unknown member '{node}'");
         return Err(Refusal(StatusCode::NOT_FOUND, text));
@@ -237,6 +247,13 @@ pub(super) async fn why(roster: &Roster, query: Option<&str>) -> Result<Reply, R
         node => json!({ "node": node, "status": status, "history": history }),
     };
     Ok(json(StatusCode::OK, &all))
+}
+
+/// Says which paths between members are broken.
+pub(super) async fn reachability(paths: &Observer, query: Option<&str>) -> Result<Reply, Refusal> {
+    Params::parse(query, &[])?;
+    let diagnosis = paths.observe().await.map_err(Refusal::unavailable)?;
+    Ok(json(StatusCode::OK, &*diagnosis))
 }
 
 /// Lists the banned names with the time of each ban.

@@ -27,8 +27,11 @@ pub(super) struct Server {
     pub(super) limits: Limits,
 }
 
+/// The path that waits for a survey of the cluster.
+pub(super) const REACHABILITY: &str = "/v1/reachability";
+
 /// The paths that take GET.
-const READ: [&str; 14] = [
+const READ: [&str; 15] = [
     "/",
     "/metrics",
     "/healthz",
@@ -40,6 +43,7 @@ const READ: [&str; 14] = [
     "/v1/states/changes",
     "/v1/targets",
     "/v1/why",
+    REACHABILITY,
     "/v1/activity",
     "/v1/bans",
     "/v1/changes",
@@ -116,7 +120,8 @@ async fn route(
         "/v1/services" => read::services(roster, query).await?,
         "/v1/states" => read::states(roster, node, query).await?,
         "/v1/targets" => read::targets(roster, query).await?,
-        "/v1/why" => read::why(roster, query).await?,
+        "/v1/why" => read::why(roster, backend, query).await?,
+        REACHABILITY => read::reachability(&backend.paths, query).await?,
         "/v1/activity" => server.activity.reply(),
         "/v1/bans" => read::bans(&backend.bans).await,
         "/v1/changes" => return follow::changes(&server.feed, &limits.followers, method),

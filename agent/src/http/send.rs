@@ -76,7 +76,11 @@ pub(super) async fn state(
 
 /// Stops a node of a demo, or starts it again.
 pub(super) async fn demo(demo: &Demo, query: Option<&str>) -> Result<(), String> {
-    let params = Params::parse(query, &["stop", "start"])?;
+    let params = Params::parse(query, &["stop", "start", "zones"])?;
+    if let Some(zones) = params.last("zones") {
+        demo.set_partitioned(zones == "cut");
+        return Ok(());
+    }
     match params.last("stop") {
         Some(name) => demo.crash(name).await,
         None => demo.restart(params.needed("start")?).await,

@@ -1,5 +1,6 @@
 //! A client of an agent.
 
+mod reachability;
 mod requests;
 mod scenario;
 mod services;

@@ -297,6 +297,7 @@ impl Connection {
             command::SAVE_STATE => self.save_state().await,
             command::QUEUE => self.queue().await,
             command::SCENARIO => self.scenario().await,
+            command::REACHABILITY => self.reachability().await,
             command::QUERY => self.query().await,
             command::RESPOND => self.respond().await,
             command::ROTATE_KEY => self.rotate_key().await,

@@ -18,6 +18,8 @@ pub(super) struct Numbers {
     event_handlers: BTreeMap<String, String>,
     tasks: usize,
     phase: Phase,
+    /// The codes of the conditions of the network.
+    network: Vec<&'static str>,
     signature_cluster: Option<String>,
 }
 
@@ -26,8 +28,11 @@ pub(super) async fn collect(agent: &Agent) -> Result<Numbers, Stopped> {
     let local = agent.handle.local().await?;
     let coordinate = agent.handle.coordinate(local.name().as_str()).await?;
     let runtime = tokio::runtime::Handle::current();
+    let node = agent.handle.stats().await?;
+    let conditions = agent.network_conditions(&node);
     Ok(Numbers {
-        node: agent.handle.stats().await?,
+        network: conditions.iter().map(|condition| condition.code).collect(),
+        node,
         local,
         members: agent.handle.members().await?,
         has_coordinate: coordinate.is_some(),
@@ -92,6 +97,9 @@ impl Numbers {
         }
         if self.phase.is_behind() {
             agent.insert("phase".to_owned(), self.phase.as_str().to_owned());
+        }
+        if !self.network.is_empty() {
+            agent.insert("network".to_owned(), self.network.join(", "));
         }
         let others = self.members.iter();
         let wires = others

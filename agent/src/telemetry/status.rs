@@ -66,12 +66,14 @@ const WARNINGS: &[&str] = &[
     "key-rotation",
     "missed-rotation",
     "no-signers",
+    "no-tcp",
     "old-key",
     "partial-partition",
     "snapshot",
     "store",
     "template",
     "unreachable-backends",
+    "unstable-members",
 ];
 
 /// Each of `messages` begins with its code and a colon.

@@ -16,6 +16,8 @@ pub(crate) fn wait_for_condition(agent: &Agent, code: &str, member: &str) {
             .contains(&format!("\"{code}\"}} 1"))
     );
     assert!(stdout(&agent.run(Which::Ours, "why", &[member])).contains(code));
+    let why = ask(agent, "GET", &format!("/v1/why?node={member}"), &[]).1;
+    assert!(why.contains(code), "{why}");
     assert_eq!(ask(agent, "GET", "/readyz", &[]).0, 200);
 }
 
@@ -33,8 +35,24 @@ fn a_minority_says_that_it_cannot_tell_who_has_failed() {
     let _b = start("b", &[&join]);
     let others = ["c", "d", "e"].map(|name| start(name, &[&join]));
     a.wait_for_members(&["a", "b", "c", "d", "e"].map(|name| (name, "alive")));
+    eventually("a healthy cluster", || {
+        let output = a.run(Which::Ours, "reachability", &["-explain"]);
+        let text = stdout(&output);
+        let is_clear = output.status.success() && text.starts_with("All 5 members answer, and");
+        is_clear.then_some(()).ok_or(text)
+    });
     drop(others);
     wait_for_condition(&a, "minority", "c");
+    let explained = a.run(Which::Ours, "reachability", &["-explain"]);
+    assert_eq!(explained.status.code(), Some(1));
+    let page = ask(&a, "GET", "/v1/reachability", &[]).1;
+    for text in [stdout(&explained), page] {
+        assert!(
+            text.contains("only 2 of 5 members, and has lost c, d and e"),
+            "{text}"
+        );
+        assert!(text.contains("cannot tell"), "{text}");
+    }
     assert_eq!(ask(&a, "GET", "/healthz", &[]).0, 503);
     a.run(Which::Ours, "force-leave", &["c"]);
     wait_for_status(&a, "/healthz", 200);

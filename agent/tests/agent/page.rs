@@ -158,7 +158,7 @@ fn names_tags_and_payloads_are_text_whatever_they_contain() {
 
 #[serf_test_macros::needs(browser)]
 #[test]
-fn a_node_of_the_demo_that_is_stopped_is_shown_as_failed_until_it_returns() {
+fn the_demo_shows_a_stopped_node_as_failed_and_explains_a_partition() {
     let browser = Browser::start(1280);
     let http = format!("{}:7374", fresh_ip());
     let demo = Process::start(Which::Ours, &["demo", "-http-addr", &http]);
@@ -186,6 +186,11 @@ fn a_node_of_the_demo_that_is_stopped_is_shown_as_failed_until_it_returns() {
     browser.shows("services", "1 failed on web2");
     browser.run(&format!("{row}.querySelector('button.act').click()"));
     browser.wait_for(&format!("{row}.dataset.state === 'alive'"));
+
+    browser.shows("cut", "Cut zone a");
+    browser.run("$('cut').click()");
+    browser.shows("broken", "zone=a cannot reach zone=b over UDP");
+    browser.shows("matrix", "no UDP");
 }
 
 #[serf_test_macros::needs(browser)]

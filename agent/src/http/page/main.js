@@ -58,6 +58,7 @@ setInterval(() => members.forEach(it => it.how && times(it)), 1000);
 loadActivity().catch(() => {}).finally(() => {
   follow();
   poll("/healthz", showHealth);
+  poll("/v1/reachability", showNetwork);
   poll("/v1/bans", showBans);
   poll("/v1/states?scope=cluster", showKeys);
 });

@@ -77,7 +77,7 @@ function show(it) {
   else if (token) {
     const stops = state(data) === "alive";
     const act = make("button", "act", stops ? "Stop" : "Start");
-    act.onclick = () => { act.disabled = true; send(data.name, stops ? "stop" : "start"); };
+    act.onclick = () => { act.disabled = true; send(stops ? "stop" : "start", data.name); };
     parts.push(act);
   }
   row.replaceChildren(...parts, ...(it.details ? [it.details] : []));
@@ -142,8 +142,8 @@ function count() {
   }
 }
 
-async function send(name, what) {
-  const answer = await fetch(`/v1/demo?${what}=${encodeURIComponent(name)}`,
+async function send(what, value) {
+  const answer = await fetch(`/v1/demo?${what}=${encodeURIComponent(value)}`,
     { method: "POST", headers: { Authorization: `Bearer ${token}` } }).catch(() => null);
   if (!answer || !answer.ok) notice(answer ? (await answer.json()).error : "The agent is not responding.");
 }

@@ -84,3 +84,5 @@ pub const SAVE_STATE: &str = "save-state";
 pub const QUEUE: &str = "queue";
 /// Describes the cluster as a scenario for the simulator. Not supported by HashiCorp's agents.
 pub const SCENARIO: &str = "scenario";
+/// Says which paths between members are broken. Not supported by HashiCorp's agents.
+pub const REACHABILITY: &str = "reachability";

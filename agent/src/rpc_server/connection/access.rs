@@ -26,6 +26,7 @@ pub(super) fn only_reads(name: &str) -> bool {
         command::WATCH_CLUSTER_STATE,
         command::QUEUE,
         command::SCENARIO,
+        command::REACHABILITY,
     ]
     .contains(&name)
 }

@@ -259,6 +259,15 @@ impl Connection {
         self.reply_result(done).await
     }
 
+    pub(super) async fn reachability(&self) -> Replied {
+        let diagnosis = if self.read_only {
+            self.agent.observe_paths().await
+        } else {
+            self.agent.test_paths().await
+        };
+        self.reply_with("", &*diagnosis.map_err(refused)?).await
+    }
+
     pub(super) async fn why(&mut self) -> Replied {
         let msg::WhyRequest { node } = self.body().await?;
         let members = self.agent.handle.members().await.map_err(refused)?;

@@ -1,0 +1,139 @@
+//! All that a survey has found: who has answered, and which paths between them are broken.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use serf_core::{Name, Tags};
+
+use super::report::{Report, Udp};
+
+/// What the agent that asks knows by itself.
+#[derive(Debug, Default)]
+pub(crate) struct LocalView {
+    /// The members that it has lost and that nothing has replaced, with the time since their failure.
+    pub(crate) lost: BTreeMap<Name, Duration>,
+    /// Sentences about problems that no report shows.
+    pub(crate) problems: Vec<String>,
+}
+
+/// What has come back from a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Contact {
+    Reported,
+    /// It has only acknowledged the query, or was not asked.
+    NoReport,
+    /// It is listed as alive, but has not acknowledged the query.
+    Silent,
+    Failed,
+}
+
+/// A member that has not left.
+#[derive(Debug, Clone)]
+pub(super) struct Peer {
+    pub(super) name: Name,
+    /// `None` if it has been reaped.
+    pub(super) ip: Option<IpAddr>,
+    pub(super) tags: Tags,
+    pub(super) contact: Contact,
+}
+
+impl Peer {
+    pub(super) const fn is_reached(&self) -> bool {
+        matches!(self.contact, Contact::Reported | Contact::NoReport)
+    }
+}
+
+/// A broken path between two members that are both reached. Members are indices into [`Evidence::peers`].
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Path {
+    /// The member that has reported it.
+    pub(super) from: usize,
+    pub(super) to: usize,
+    /// The relay is `None` if this agent does not know it.
+    pub(super) udp: Udp<Option<usize>>,
+    pub(super) lacks_tcp: bool,
+    pub(super) age: Duration,
+}
+
+impl Path {
+    pub(super) fn lacks_udp(&self) -> bool {
+        self.udp != Udp::Direct
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Evidence {
+    /// Sorted by name.
+    pub(super) peers: Vec<Peer>,
+    pub(super) paths: Vec<Path>,
+    pub(super) local: LocalView,
+    /// Why the other members were not asked.
+    pub(super) not_asked: Option<String>,
+}
+
+impl Evidence {
+    pub(super) fn new(
+        mut peers: Vec<Peer>,
+        reports: &BTreeMap<Name, Report>,
+        local: LocalView,
+    ) -> Self {
+        peers.sort_by(|one, other| one.name.cmp(&other.name));
+        let indices: BTreeMap<&str, usize> = peers
+            .iter()
+            .enumerate()
+            .filter(|(_, peer)| peer.is_reached())
+            .map(|(index, peer)| (peer.name.as_str(), index))
+            .collect();
+        let index = |name: &str| indices.get(name).copied();
+        let mut paths = Vec::new();
+        for (reporter, report) in reports {
+            for path in &report.paths {
+                // A path to a member that answers no agent says nothing about the network.
+                if let (Some(from), Some(to)) = (index(reporter), index(&path.peer))
+                    && from != to
+                {
+                    paths.push(Path {
+                        from,
+                        to,
+                        udp: match &path.udp {
+                            Udp::Direct => Udp::Direct,
+                            Udp::Via(relay) => Udp::Via(index(relay)),
+                            Udp::Stream => Udp::Stream,
+                            Udp::Failed => Udp::Failed,
+                        },
+                        lacks_tcp: path.lacks_tcp,
+                        age: Duration::from_secs(path.seconds.into()),
+                    });
+                }
+            }
+        }
+        paths.retain(|path| path.lacks_udp() || path.lacks_tcp);
+        Self {
+            peers,
+            paths,
+            local,
+            not_asked: None,
+        }
+    }
+
+    /// Returns the indices of the members that pass a test.
+    pub(super) fn select(&self, test: impl Fn(&Peer) -> bool) -> Vec<usize> {
+        let peers = self.peers.iter().enumerate();
+        peers
+            .filter(|(_, peer)| test(peer))
+            .map(|(index, _)| index)
+            .collect()
+    }
+
+    /// Returns whether at least as many members are missing as are reached. A member that has failed and
+    /// been replaced is not missing.
+    pub(super) fn is_minority(&self) -> bool {
+        let missing = self.select(|peer| match peer.contact {
+            Contact::Silent => true,
+            Contact::Failed => self.local.lost.contains_key(&peer.name),
+            Contact::Reported | Contact::NoReport => false,
+        });
+        !missing.is_empty() && missing.len() >= self.select(Peer::is_reached).len()
+    }
+}

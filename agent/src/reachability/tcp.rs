@@ -1,0 +1,104 @@
+//! Which peers accept no connection to their gossip port. Reads no clock, and performs no I/O.
+//!
+//! Members that have joined can go for hours without a connection. A firewall that drops TCP would
+//! otherwise show only at the next restart, as a join that fails.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use serf_core::Name;
+
+/// The failing peers that are remembered. Each round dials all of them.
+const MAX_FAILING: usize = 32;
+
+/// The other peers that a round dials while there is a sign of a fault.
+const EXPLORED: usize = 8;
+
+/// Without such a sign, one peer is dialled this often.
+const IDLE_INTERVAL: Duration = Duration::from_secs(30);
+
+#[derive(Debug)]
+pub(super) struct TcpPaths {
+    /// Since when each peer has accepted no connection.
+    failing: BTreeMap<Name, Instant>,
+    last_round: Instant,
+}
+
+impl TcpPaths {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self {
+            failing: BTreeMap::new(),
+            last_round: now,
+        }
+    }
+
+    pub(super) fn is_due(&self, now: Instant) -> bool {
+        !self.failing.is_empty() || self.since_last_round(now) >= IDLE_INTERVAL
+    }
+
+    pub(super) fn since_last_round(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.last_round)
+    }
+
+    /// Returns the peers to dial: those that have failed, and the first of the other `candidates`. Forgets
+    /// the peers that are no candidates any more.
+    pub(super) fn plan(&mut self, candidates: &[Name], is_thorough: bool) -> Vec<Name> {
+        self.failing.retain(|name, _| candidates.contains(name));
+        let explored = if is_thorough || !self.failing.is_empty() {
+            EXPLORED.min(MAX_FAILING - self.failing.len())
+        } else {
+            1
+        };
+        let others = candidates
+            .iter()
+            .filter(|name| !self.failing.contains_key(*name));
+        let planned = self.failing.keys().chain(others.take(explored));
+        planned.cloned().collect()
+    }
+
+    /// Takes whether each peer of a round has accepted.
+    pub(super) fn record(&mut self, results: Vec<(Name, bool)>, began: Instant, now: Instant) {
+        self.last_round = now;
+        for (name, has_accepted) in results {
+            if has_accepted {
+                self.failing.remove(&name);
+            } else {
+                self.failing.entry(name).or_insert(began);
+            }
+        }
+    }
+
+    /// Returns the failing peers, and for how long each has failed.
+    pub(super) fn failing(&self, now: Instant) -> Vec<(Name, Duration)> {
+        let failing = self.failing.iter();
+        failing
+            .map(|(name, since)| (name.clone(), now.saturating_duration_since(*since)))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_healthy_cluster_costs_one_connection_and_a_fault_a_bounded_number() {
+        let peers = Vec::from_iter((0..1000).map(|n| Name::new(&format!("n{n}")).unwrap()));
+        let now = Instant::now();
+        let mut paths = TcpPaths::new(now);
+        assert!(!paths.is_due(now) && paths.is_due(now + IDLE_INTERVAL));
+        let mut round = |candidates: &[Name], has_accepted| {
+            let planned = paths.plan(candidates, false);
+            let results = planned.iter().map(|name| (name.clone(), has_accepted));
+            paths.record(results.collect(), now, now);
+            (planned.len(), paths.failing(now).len())
+        };
+        assert_eq!(round(&peers, true), (1, 0));
+        for dialled in [1, 9, 17, 25, 32, 32] {
+            assert_eq!(round(&peers, false), (dialled, dialled));
+        }
+        // Members that have departed are forgotten, and one round notices a repair.
+        assert_eq!(round(&peers[..5], false), (5, 5));
+        assert_eq!(round(&peers[..5], true), (5, 0));
+    }
+}
