@@ -249,8 +249,24 @@ tests:
       - { series: 'serf_health_warning{job="serf", instance="b", warning="partial-partition"}', values: 0x4 1x4 }
     promql_expr_test:
       - expr: *firing
-        eval_time: 2m
+        eval_time: 1m
       - expr: *firing
         eval_time: 7m
         exp_samples:
           - { labels: '{alertname="SerfPartialPartition"}', value: 1 }
+
+  # A firewall that drops only TCP and a member that loses packets are one alert each, despite short gaps.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_health_warning{job="serf", instance="a", warning="no-tcp"}', values: 1x9 }
+      - { series: 'serf_health_warning{job="serf", instance="a", warning="unstable-members"}', values: 1x9 }
+      - { series: 'serf_member_lossy{job="serf", instance="a", member="db"}', values: 1x3 stale 1x4 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="SerfPartialPartition"}', value: 1 }
+          - { labels: '{alertname="SerfMemberLossy", member="db"}', value: 1 }

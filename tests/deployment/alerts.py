@@ -9,6 +9,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -173,6 +174,29 @@ def relay(cluster: Cluster) -> None:
     cluster.expect("SerfPartialPartition")
 
 
+def no_tcp(cluster: Cluster) -> None:
+    one, other = cluster.add(), cluster.add()
+    one.wait_for_status(other, "alive")
+    other.wait_for_status(one, "alive")
+    one.drop("tcp")
+    cluster.expect("SerfPartialPartition")
+
+
+def stalls(cluster: Cluster) -> None:
+    first, *_, member = (cluster.add() for _ in range(4))
+    first.wait_for_status(member, "alive")
+
+    def is_named_after_a_stall() -> bool:
+        member.process.send_signal(signal.SIGSTOP)
+        time.sleep(3)
+        member.process.send_signal(signal.SIGCONT)
+        time.sleep(3)
+        return "serf_member_lossy{" in first.get("/metrics")[1]
+
+    wait_for("a lossy member", is_named_after_a_stall)
+    cluster.expect("SerfMemberLossy", member=member.netns)
+
+
 def workload(cluster):
     agent = cluster.add(
         event_handlers=["user:deploy=exit 1", "user:slow=sleep 600", "user:slow=true"],
@@ -247,7 +271,8 @@ def main():
     rules = (PACKAGING / "prometheus/alerts.yml").read_text()
     start_prometheus(rules)
     wait_for("SerfNoAgents", lambda: query('ALERTS{alertname="SerfNoAgents"}'))
-    cases = [healthy, crashes, no_seed, wrong_key, firewall, relay, workload, full_disk, large_state, old_key, upgrade]
+    cases = [healthy, crashes, no_seed, wrong_key, firewall, relay, no_tcp, stalls]
+    cases += [workload, full_disk, large_state, old_key, upgrade]
     clusters = [Cluster(f"serf-{case.__name__}") for case in cases]
     with ThreadPoolExecutor(len(cases)) as pool:
         list(pool.map(lambda case, cluster: case(cluster), cases, clusters))
