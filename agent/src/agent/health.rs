@@ -118,36 +118,35 @@ impl Signs {
         probes.push_back((member, now));
     }
 
-    /// Returns the number of members that datagrams do not reach, not even through a relay.
-    fn unreached(&self, now: Instant, is_relayed: impl Fn(&Name) -> bool) -> usize {
+    /// Returns the number of members that datagrams do not reach, given the paths of the node's detours.
+    /// A partition that relays cover is only a warning, even if some of its detours have taken a stream.
+    fn unreached(&self, now: Instant, paths: &[&PeerPath]) -> usize {
         let mut probes = lock(&self.unreached);
-        probes.retain(|(member, time)| now - *time < REMEMBERED && !is_relayed(member));
-        if probes.len() < ONE_WAY_PROBES {
+        if paths.iter().any(|path| matches!(path, PeerPath::Relay(_))) {
+            probes.clear();
             return 0;
         }
-        probes
-            .iter()
-            .map(|(member, _)| member)
-            .collect::<BTreeSet<_>>()
-            .len()
+        // Probes that take a stream from the start are no longer reported one by one.
+        let over_streams = paths.len();
+        probes.retain(|(_, time)| now - *time < REMEMBERED);
+        if probes.len() < ONE_WAY_PROBES {
+            return over_streams;
+        }
+        let members: BTreeSet<_> = probes.iter().map(|(member, _)| member).collect();
+        members.len().max(over_streams)
     }
 
     /// Returns the health of a node with these statistics.
     pub(crate) fn judge(&self, stats: &Stats, leaving: bool) -> Health {
         let lost = *lock(&self.lost_events);
         let lost = is_recent(lost).then(|| "events-missed: the log has the details".to_owned());
-        // Probes that take a stream from the start are no longer reported one by one.
         let detours = stats.reachability.detours.iter();
-        let over_streams = detours
-            .filter(|detour| detour.path == PeerPath::Stream)
-            .count();
-        let is_relayed =
-            |member: &Name| matches!(stats.reachability.path(member), PeerPath::Relay(_));
+        let paths: Vec<_> = detours.map(|detour| &detour.path).collect();
         judge(&State {
             alive: stats.alive,
             failed: stats.failed,
             score: stats.health_score,
-            unreached: self.unreached(Instant::now(), is_relayed).max(over_streams),
+            unreached: self.unreached(Instant::now(), &paths),
             cannot_decrypt: stats.cannot_decrypt,
             leaving,
         })
@@ -197,19 +196,21 @@ mod tests {
         let now = Instant::now();
         for (member, unreached) in [("a", 0), ("b", 0), ("a", 2)] {
             signs.record(Name::new(member).unwrap(), now);
-            assert_eq!(signs.unreached(now, |_| false), unreached);
+            assert_eq!(signs.unreached(now, &[]), unreached);
         }
-        assert_eq!(signs.unreached(now + REMEMBERED, |_| false), 0);
+        assert_eq!(signs.unreached(now + REMEMBERED, &[]), 0);
     }
 
     #[test]
-    fn probes_that_preceded_a_relay_do_not_degrade_health() {
+    fn a_partition_that_relays_cover_does_not_degrade_health() {
         let signs = Signs::default();
         let now = Instant::now();
         for member in ["a", "b", "c"] {
             signs.record(Name::new(member).unwrap(), now);
         }
-        assert_eq!(signs.unreached(now, |_| true), 0);
+        let relay = PeerPath::Relay(Name::new("d").unwrap());
+        assert_eq!(signs.unreached(now, &[&PeerPath::Stream, &relay]), 0);
+        assert_eq!(signs.unreached(now, &[&PeerPath::Stream]), 1);
     }
 
     #[test]

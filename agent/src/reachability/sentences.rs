@@ -221,13 +221,16 @@ impl Writer<'_> {
         let has = |udp| paths.iter().any(|path| path.udp == udp);
         if has(Udp::Failed) {
             "some of them list the others as failed".to_owned()
+        } else if !relays.is_empty() {
+            let relays = self.relays(&relays, paths);
+            let streams = if has(Udp::Stream) {
+                ", or over TCP"
+            } else {
+                ""
+            };
+            format!("Serf's traffic goes through {relays}{streams}")
         } else if has(Udp::Stream) {
             "Serf's traffic goes over TCP".to_owned()
-        } else if !relays.is_empty() {
-            format!(
-                "Serf's traffic goes through {}",
-                self.relays(&relays, paths)
-            )
         } else if has(Udp::Via(None)) {
             "Serf's traffic goes through other members".to_owned()
         } else {
