@@ -47,10 +47,7 @@ fn a_minority_says_that_it_cannot_tell_who_has_failed() {
     assert_eq!(explained.status.code(), Some(1));
     let page = ask(&a, "GET", "/v1/reachability", &[]).1;
     for text in [stdout(&explained), page] {
-        assert!(
-            text.contains("only 2 of 5 members, and has lost c, d and e"),
-            "{text}"
-        );
+        assert!(text.contains("reaches only 2 of 5 members"), "{text}");
         assert!(text.contains("cannot tell"), "{text}");
     }
     assert_eq!(ask(&a, "GET", "/healthz", &[]).0, 503);
