@@ -78,6 +78,10 @@ impl Transport {
                 cx.counters.stream_bytes_received += bytes.len() as u64;
                 self.handle_stream_bytes(id, bytes, cx)
             }
+            // A peer or a load balancer has only tested whether it can connect.
+            StreamInput::Finished if !dialled && stream.received.is_empty() => {
+                self.close_stream(id, Ok(()), cx).into()
+            }
             StreamInput::Finished => self.fail_stream(id, StreamFailure::Reset, cx).into(),
             StreamInput::Failed(failure) => self.fail_stream(id, failure, cx).into(),
         }

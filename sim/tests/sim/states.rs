@@ -297,7 +297,7 @@ fn a_write_that_arrives_just_after_its_deadline_is_late() {
             work = [{{ every = '5s', from = '1300ms', state = {{}} }}]
             expect.state_visible_within = '{deadline}'"
         );
-        let trial = serf_sim::scenario::Trial::parse(&scenario).expect("it is valid");
+        let trial = Trial::parse(&scenario).expect("it is valid");
         trial.run(0).failure
     };
     assert!(failure("39ms").is_some());

@@ -108,3 +108,14 @@ fn a_message_on_a_kept_stream_that_has_died_is_sent_again_on_a_new_one() {
         assert_eq!(cluster.messages_at(1), [(name(0), b'a'), (name(0), b'b')]);
     }
 }
+
+#[test]
+fn a_connection_that_closes_without_a_byte_is_no_failed_stream() {
+    let mut node = node(0, Config::lan(), 1, Instant::ZERO);
+    for (bytes, failures) in [(&[][..], 0), (&[crate::wire::native::FIRST_BYTE], 1)] {
+        let id = node.accept_stream(addr(1), Instant::ZERO).unwrap();
+        node.handle_stream(id, StreamInput::Data(bytes), Instant::ZERO);
+        node.handle_stream(id, StreamInput::Finished, Instant::ZERO);
+        assert_eq!(node.counters().failed_streams, failures);
+    }
+}
