@@ -42,7 +42,8 @@ fn a_load_above_the_capacity_of_a_link_slows_its_senders_and_fails_no_member() -
         let tags = Tags::from([("region".to_owned(), "far".to_owned())]);
         world.set_tags(node, &tags).expect("it runs");
     }
-    world.run_for(SECOND)?;
+    let tagged = world.now() + SECOND;
+    while world.next_event(tagged)?.is_some() {}
     world.add_bottleneck(Bottleneck::between(0..9, 9..12, 64_000));
 
     // Three senders offer about four times what the link carries.
