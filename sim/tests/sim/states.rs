@@ -291,7 +291,7 @@ fn a_write_that_a_small_mtu_held_back_spreads_soon_after_the_fault() -> Result<(
 fn a_write_that_arrives_just_after_its_deadline_is_late() {
     let failure = |deadline: &str| {
         let scenario = format!(
-            "lasts = '20s'
+            "lasts = '1m'
             cluster = {{ nodes = 2, joined = true }}
             network.latency = '40ms'
             work = [{{ every = '5s', from = '1300ms', state = {{}} }}]
