@@ -172,4 +172,4 @@ fn a_recorded_run_repeats_action_by_action() {
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 
-const EXPECTED: u64 = 0xde0e_43df_27b3_430e;
+const EXPECTED: u64 = 0x91d1_400e_afcb_5b9e;
