@@ -131,7 +131,7 @@ fn send_item(
     value: &str,
 ) -> Result<(), Failure> {
     let sent = if backlog == Backlog::Keys {
-        let writes = StateWrites::new().set(&format!("{sender}/{nth}"), value);
+        let writes = StateWrites::new().set(format!("{sender}/{nth}"), value);
         world.write_state(sender, StateScope::Cluster, &writes)
     } else {
         world.user_event(sender, "job", value.as_bytes())
