@@ -25,6 +25,8 @@ mod roots;
 mod unsent;
 mod write;
 
+use core::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use self::codec::Update;
@@ -51,6 +53,10 @@ const MEMBERS_PER_UNBATCHED: usize = 16;
 
 /// Gossip intervals without member repair after a large batch. More batches usually follow.
 const SETTLING_INTERVALS: u32 = 2;
+
+/// The reports that a root's socket holds, and the mean time between further ones.
+const REPORT_BURST: usize = 512;
+const REPORT_SPACING: Duration = Duration::from_micros(250);
 
 /// Returns why this node gossips its updates, or `None` if it uses batches.
 #[inline]
@@ -99,7 +105,20 @@ impl Batcher {
 
     /// Lets this node's next report wait until a peer's report of the same update can have come back.
     pub(crate) fn await_peer(&mut self, cx: &Cx) {
-        self.reporter.unsent.hold(cx);
+        // A busy peer and a busy root each hold an update for one interval.
+        let time = cx.params.gossip_interval * 2;
+        self.reporter.unsent.hold(time, cx);
+    }
+
+    /// Delays the report of a refutation that a batch of this many `updates` has caused. Thousands of members may
+    /// refute with this one, and would overload each root in turn, so that all of those broadcast the same updates.
+    pub(crate) fn stagger(&mut self, updates: usize, cx: &Cx) {
+        let turns = updates.saturating_sub(REPORT_BURST) as u32;
+        if let Some(turn) = (cx.id() as u32).checked_rem(turns) {
+            self.reporter.unsent.hold(REPORT_SPACING * turn, cx);
+            self.reporter.patient_until =
+                cx.now + REPORT_SPACING * turns + cx.params.probe_interval;
+        }
     }
 
     /// Returns `true` if this node has updates that have not come back in a batch.

@@ -38,10 +38,10 @@ impl Pace {
         self.watch(cx);
     }
 
-    /// Begins a pause that lasts as long as a busy peer and a busy root together hold an update.
-    pub(super) fn hold(&mut self, cx: &Cx) {
+    /// Begins a pause of the given length.
+    pub(super) fn hold(&mut self, time: Duration, cx: &Cx) {
         self.last_sent = cx.now;
-        self.paused_until = cx.now + cx.params.gossip_interval * 2;
+        self.paused_until = cx.now + time;
     }
 
     /// Schedules the timer for the end of the pause.

@@ -33,6 +33,8 @@ const MAX_ROOTS: usize = 3;
 pub(super) struct Reporter {
     pub(super) unsent: Unsent,
     in_flight: Vec<InFlight>,
+    /// Until then the root is expected to be busy, so no report goes to another.
+    pub(super) patient_until: Instant,
 }
 
 /// Updates that are sent together.
@@ -103,7 +105,9 @@ impl Reporter {
     ) -> Vec<Report> {
         let mut due = Vec::new();
         for mut sent in mem::take(&mut self.in_flight) {
-            if tree.is_unresponsive(sent.root, cx) {
+            if cx.now < self.patient_until {
+                self.in_flight.push(sent);
+            } else if tree.is_unresponsive(sent.root, cx) {
                 due.push(sent.report);
             } else if cx.now < sent.deadline {
                 self.in_flight.push(sent);
@@ -181,7 +185,8 @@ impl Reporter {
                 true => sent.deadline.min(cx.now + shortest_pause(cx)),
                 false => sent.deadline,
             };
-            cx.timers.set_earlier(Timer::Batch, at);
+            cx.timers
+                .set_earlier(Timer::Batch, at.max(self.patient_until));
         }
     }
 

@@ -1,5 +1,7 @@
 //! The updates that wait for the next report or batch, and its timer.
 
+use core::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::pace::Pace;
@@ -22,8 +24,8 @@ impl Unsent {
     }
 
     /// See [`Pace::hold`].
-    pub(super) fn hold(&mut self, cx: &Cx) {
-        self.pace.hold(cx);
+    pub(super) fn hold(&mut self, time: Duration, cx: &Cx) {
+        self.pace.hold(time, cx);
     }
 
     #[inline]

@@ -8,7 +8,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
-use crate::context::peer::PeerId;
+use crate::context::lag::Allowance;
 use crate::time::Instant;
 
 /// The least that a timeout adds to the round-trip time. It absorbs scheduling delays.
@@ -16,9 +16,6 @@ pub(super) const TIMEOUT_MARGIN: Duration = Duration::from_millis(20);
 
 /// Acks that are this many times closer together than their packets have waited for a paused peer.
 const BACKLOG_FACTOR: u32 = 8;
-
-/// Probe intervals for which a shared queue is expected to last.
-const SHARED_QUEUE_PROBES: u32 = 3;
 
 /// Losses alone do not shrink a window below this, because they may be random.
 const MIN_WINDOW: u32 = 4;
@@ -134,54 +131,6 @@ impl RoundTrip {
     /// Returns how long an ack may take after that of the packet ahead of it.
     pub(super) fn timeout_between_acks(&self) -> Duration {
         self.timeout().saturating_sub(self.shortest)
-    }
-}
-
-/// A queue that several links have met. The others probably share it, so their timeouts allow for it before they
-/// have samples of their own. Otherwise each would add retransmissions to it.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct SharedQueue {
-    /// The peer and the time of the latest ack that has waited.
-    latest: Option<(PeerId, Instant)>,
-    pub(super) allowance: Allowance,
-}
-
-/// What is added to the shortest round trip for a timeout, and until when.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct Allowance {
-    delay: Duration,
-    until: Instant,
-}
-
-impl Allowance {
-    /// Returns the delay for a packet that was sent at `sent`.
-    fn at(self, sent: Instant) -> Duration {
-        if sent < self.until {
-            self.delay
-        } else {
-            Duration::ZERO
-        }
-    }
-}
-
-impl SharedQueue {
-    /// Notes an ack that has `waited` longer than the shortest of its link.
-    pub(super) fn on_ack(&mut self, peer: PeerId, waited: Duration, cx: &Cx) {
-        if waited < queueing_limit(cx) / 2 {
-            return;
-        }
-        let memory = cx.params.probe_interval * SHARED_QUEUE_PROBES;
-        // One late peer has paused. If several acks arrive at once, this node has.
-        let is_shared = self.latest.is_some_and(|(other, at)| {
-            other != peer && (TIMEOUT_MARGIN..memory).contains(&cx.now.since(at))
-        });
-        if is_shared {
-            self.allowance = Allowance {
-                delay: (waited * 2).max(self.allowance.at(cx.now) * 3 / 4),
-                until: cx.now + memory,
-            };
-        }
-        self.latest = Some((peer, cx.now));
     }
 }
 
@@ -317,25 +266,6 @@ mod tests {
         assert_eq!(window.spacing(), Some(4));
         (0..3).for_each(|_| window.on_ack(Duration::ZERO, LIMIT));
         assert_eq!((window.packets(), window.spacing()), (2, None));
-    }
-
-    #[test]
-    fn late_acks_of_two_peers_at_different_times_lengthen_all_timeouts_for_a_while() {
-        let waited = Duration::from_millis(300);
-        let timeouts = |acks: [(PeerId, u64); 2]| {
-            let mut cx = Cx::alone(crate::Config::lan());
-            let mut queue = SharedQueue::default();
-            for (peer, millis) in acks {
-                cx.now = Instant::from_millis(millis);
-                queue.on_ack(peer, waited, &cx);
-            }
-            let estimate = RoundTrip::guess(EXPECTED);
-            [cx.now, cx.now + waited * 10]
-                .map(|sent| estimate.timeout_with(queue.allowance, sent).as_millis())
-        };
-        assert_eq!(timeouts([(1, 1_000), (2, 1_100)]), [601, 21]);
-        assert_eq!(timeouts([(1, 1_000), (1, 1_100)]), [21, 21]);
-        assert_eq!(timeouts([(1, 1_000), (2, 1_000)]), [21, 21]);
     }
 
     #[test]

@@ -10,10 +10,11 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::acks::MAX_DELAYED_ACKS;
-use super::congestion::{Allowance, Flight, RoundTrip, Window, queueing_limit};
+use super::congestion::{Flight, RoundTrip, Window, queueing_limit};
 use super::item::Item;
 use super::ring::Sector;
 use crate::context::Cx;
+use crate::context::lag::Allowance;
 use crate::context::peer::Peer;
 use crate::message::{Class, Payload, Topic};
 use crate::time::Instant;

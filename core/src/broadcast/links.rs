@@ -9,12 +9,13 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::acks::PendingAck;
-use super::congestion::{Flight, SharedQueue, TIMEOUT_MARGIN};
+use super::congestion::{Flight, TIMEOUT_MARGIN, queueing_limit};
 use super::item::Item;
 use super::link::{LIFETIME_PROBES, Link};
 use super::ring::Sector;
 use crate::context::Cx;
 use crate::context::dest::Dest;
+use crate::context::lag::SharedDelay;
 use crate::context::outbox::Output;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
@@ -100,7 +101,10 @@ pub(super) struct Links {
     unacked: BTreeMap<u32, (PeerId, Instant)>,
     /// A decaying maximum of the probes' round-trip times: the estimate for a new link.
     expected_round_trip: Duration,
-    shared_queue: SharedQueue,
+    /// A queue for which all timeouts allow. Otherwise each link would add retransmissions to it.
+    shared_queue: SharedDelay,
+    /// Until then, the return of another failed member means that a partition has healed.
+    healing_until: Instant,
 }
 
 impl Links {
@@ -119,10 +123,33 @@ impl Links {
         }
     }
 
+    /// Notes that a failed member is alive again. If several are, a partition has healed, and a burst of traffic
+    /// follows on paths that no link has measured. Early timeouts would multiply it. Returns `true` in that case.
+    #[inline]
+    pub(super) fn on_revival(&mut self, cx: &Cx) -> bool {
+        let interval = cx.params.probe_interval;
+        let is_healing = cx.now < self.healing_until;
+        if is_healing {
+            let allowance = &mut self.shared_queue.allowance;
+            allowance.raise(cx.params.probe_timeout, cx.now, interval);
+        }
+        self.healing_until = cx.now + interval;
+        is_healing
+    }
+
     pub(super) fn resend(&mut self, peer: PeerId, cx: &mut Cx) {
         if let Some(link) = self.by_peer.get_mut(&peer) {
             link.resend();
             schedule(link, cx);
+        }
+    }
+
+    /// Lengthens the timeout of a packet that has just taken a detour. Many links share the queue of its relay.
+    pub(super) fn on_detour(&mut self, peer: PeerId, cx: &Cx) {
+        if let Some(link) = self.by_peer.get_mut(&peer) {
+            let delay = queueing_limit(cx).max(link.allowance.at(cx.now));
+            link.allowance
+                .raise(delay, cx.now, cx.params.probe_interval);
         }
     }
 
@@ -194,8 +221,12 @@ impl Links {
             sent,
             acked: cx.now,
         };
-        self.shared_queue
-            .on_ack(peer, link.round_trip.excess(flight), cx);
+        cx.on_round_trip(peer, cx.now.since(sent));
+        let waited = link.round_trip.excess(flight);
+        if waited >= queueing_limit(cx) / 2 {
+            self.shared_queue
+                .on_late_ack(peer, waited, cx.now, cx.params.probe_interval);
+        }
         let items = link.on_ack(seq, flight, self.expected_round_trip, cx);
         if link.idle_since().is_some() {
             self.active.remove(&peer);

@@ -7,9 +7,11 @@
 //! - `tree`: the choice of children
 //! - `links`, `link`, `item`, `congestion`: filling packets, retransmission and flow control per peer
 //! - `acks`: the acks of direct messages, which wait for data
+//! - `backpressure`: when senders should wait
 //! - `fragments`: payloads that are larger than a packet
 
 mod acks;
+mod backpressure;
 mod congestion;
 mod fragments;
 mod item;
@@ -27,7 +29,7 @@ use self::acks::Acks;
 pub(crate) use self::acks::PendingAck;
 use self::fragments::Reassembly;
 use self::item::Item;
-use self::link::{LIFETIME_PROBES, Link, MAX_QUEUED_BYTES};
+use self::link::{LIFETIME_PROBES, Link};
 pub(crate) use self::links::{Content, Transmission};
 use self::links::{HOP_OVERHEAD, Links, SilentPeer};
 use self::ring::{Ring, Sector};
@@ -44,7 +46,6 @@ use crate::membership::Members;
 use crate::message::{
     Class, DirectKind, Fragment, Hop, HopAck, HopItem, Message, Payload, RepairStep, Topic,
 };
-use crate::stats::QueueStats;
 use crate::time::Instant;
 use crate::wire::Wire;
 use crate::wire::native::{Items, append_message};
@@ -54,9 +55,6 @@ const ITEM_OVERHEAD: usize = 18;
 
 /// The largest unfragmented payload. It fits an MTU of 1,280, whatever the sender's packet size.
 const MAX_PIECE: usize = 1100;
-
-/// Bytes queued for a child above which senders should wait.
-const CONGESTED_BYTES: usize = 32 << 10;
 
 /// A command that ends when the children have acknowledged its broadcast.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -276,6 +274,11 @@ impl Broadcast {
         self.links.resend(peer, cx);
     }
 
+    /// Notes that the last packet for a peer has taken a detour.
+    pub(crate) fn on_detour(&mut self, peer: PeerId, cx: &Cx) {
+        self.links.on_detour(peer, cx);
+    }
+
     fn bypass(&mut self, item: &Item, sector: Sector, members: &Members, cx: &mut Cx) {
         cx.counters.relays_bypassed += 1;
         let ring = self.ring.view(members.table());
@@ -325,30 +328,6 @@ impl Broadcast {
         self.links.on_probe(round_trip);
     }
 
-    /// Returns true if senders should wait.
-    pub(crate) fn is_congested(&self, members: &Members, cx: &Cx) -> bool {
-        // On a thin link, fewer bytes than that would expire in the queue.
-        let is_backlogged = |link: &Link| {
-            let is_late = || link.queue_age(cx.now) > cx.params.probe_interval;
-            Some(link.backlog(cx)? > CONGESTED_BYTES || is_late())
-        };
-        // A gateway that is slow by itself has already been passed over, so this is the link to its site.
-        let is_slow_site = |child: &Child| {
-            let is_remote = |site| site != tree::site(members.own(cx).profile.position);
-            child.site.is_some_and(is_remote)
-                && self.links.get(child.id).and_then(is_backlogged) == Some(true)
-        };
-        self.most_children(is_backlogged) || self.children.iter().any(is_slow_site)
-    }
-
-    /// Refuses a new broadcast if the queues are half full. The other half is for relaying.
-    pub(crate) fn check_capacity(&self, cx: &Cx) -> Result<(), CommandError> {
-        if self.most_children(|link| Some(link.backlog(cx)? > MAX_QUEUED_BYTES / 2)) {
-            return Err(CommandError::Overloaded);
-        }
-        Ok(())
-    }
-
     /// Refuses a command if too many are waiting for their broadcast.
     pub(crate) fn check_awaited(&self) -> Result<(), CommandError> {
         if self.awaited.len() >= MAX_COMMANDS {
@@ -365,12 +344,10 @@ impl Broadcast {
         self.links.on_return(peer);
     }
 
-    /// Returns true if `test` holds for most of the children that it judges. One slow receiver thus slows no
-    /// sender.
-    fn most_children(&self, test: impl Fn(&Link) -> Option<bool>) -> bool {
-        let children = self.children.iter();
-        let results = children.filter_map(|child| test(self.links.get(child.id)?));
-        results.clone().filter(|holds| *holds).count() * 2 > results.count()
+    /// Handles a member that had failed, and is alive again. Returns `true` if it is one of several.
+    #[inline]
+    pub(crate) fn on_revival(&mut self, cx: &Cx) -> bool {
+        self.links.on_revival(cx)
     }
 
     /// Returns the members next to this node on the ring, which are probably close on the network too.
@@ -378,29 +355,6 @@ impl Broadcast {
         let ring = self.ring.view(members.table());
         let neighbours = ring.neighbours(members.own(cx).profile.position);
         neighbours.map(|it| Peer::member(&it.profile, cx)).collect()
-    }
-
-    /// Returns the depth and the age of the longest queue to a responsive peer, counting the
-    /// payloads that `select` accepts.
-    pub(crate) fn queue(&self, select: fn(Payload<'_>) -> bool, cx: &Cx) -> QueueStats {
-        let stats = |link: &Link| {
-            let mut items = link
-                .items()
-                .filter(|it| link.peer.decode(&it.payload).is_some_and(select));
-            let age = cx.now.since(items.next()?.created);
-            let depth = 1 + items.count();
-            Some(QueueStats {
-                depth,
-                age,
-                displaced: 0,
-            })
-        };
-        let queues = self
-            .links
-            .active()
-            .filter(|it| it.backlog(cx).is_some())
-            .filter_map(stats);
-        queues.max_by_key(|it| it.depth).unwrap_or_default()
     }
 
     /// Frees the memory of past traffic.

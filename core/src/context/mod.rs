@@ -2,9 +2,11 @@
 //!
 //! - `timers`: all deadlines
 //! - `outbox`: pending actions
+//! - `lag`: how slow the network is at present
 //! - `dest`, `peer`, `query`: the values that actions carry
 
 pub(crate) mod dest;
+pub(crate) mod lag;
 pub(crate) mod outbox;
 pub(crate) mod peer;
 pub(crate) mod query;
@@ -17,6 +19,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use self::dest::Dest;
+use self::lag::SharedDelay;
 use self::outbox::{Outbox, Output};
 use self::peer::PeerId;
 use self::timers::Timers;
@@ -56,6 +59,7 @@ pub(crate) struct Cx {
     pub(crate) batches: bool,
     /// The bytes of a packet that remain after the label and encryption.
     pub(crate) packet_capacity: usize,
+    lag: SharedDelay,
     pub(crate) outbox: Outbox,
     pub(crate) timers: Timers,
     pub(crate) counters: Counters,
@@ -88,6 +92,7 @@ impl Cx {
             tree: false,
             batches: false,
             packet_capacity: params.packet_budget,
+            lag: SharedDelay::default(),
             outbox: Outbox::new(params.max_pending_actions),
             timers: Timers::new(),
             counters: Counters::default(),

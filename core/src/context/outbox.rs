@@ -72,10 +72,10 @@ pub(crate) enum Output {
     HopAck { to: SocketAddr, ack: HopAck },
     /// Send the acks and receipts that wait for this address.
     Acks(SocketAddr),
-    /// Send an encoded path message, which never takes a detour itself.
+    /// Send an encoded path message.
     Path {
         to: Arc<Profile>,
-        over_stream: bool,
+        carrier: Carrier,
         message: Vec<u8>,
     },
     /// Send a finished datagram over a tunnel.
@@ -139,6 +139,17 @@ pub(crate) enum Output {
         id: CommandId,
         outcome: Box<Outcome>,
     },
+}
+
+/// How one leg of a path reaches its recipient.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Carrier {
+    /// A datagram on the direct path.
+    Datagram,
+    /// A tunnel.
+    Stream,
+    /// A datagram that takes the recipient's detour, if there is one. The leg encloses `nesting` others.
+    AnyPath { nesting: u8 },
 }
 
 /// The stream to which a message is written, with its wire format and key.

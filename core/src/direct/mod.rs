@@ -242,6 +242,22 @@ impl Direct {
         })
     }
 
+    /// Gives the link another turn after a stream was rejected, which a firewall may do while a detour works.
+    /// Returns `false` if the failure is final.
+    pub(crate) fn retry_on_link(&mut self, id: u64, cx: &mut Cx) -> bool {
+        let Some(outgoing) = self.in_flight.get_mut(&id) else {
+            return false;
+        };
+        if !outgoing.fits_link || outgoing.stream.is_none() || outgoing.attempts >= MAX_ATTEMPTS {
+            return false;
+        }
+        outgoing.stream = None;
+        outgoing.link_due = cx.now;
+        outgoing.due = cx.now + fallback_delay(cx) * 2;
+        cx.timers.set_earlier(Timer::Direct, cx.now);
+        true
+    }
+
     /// Handles a message's receipt, or the end of its stream.
     pub(crate) fn on_result(&mut self, id: u64, result: Result<(), StreamFailure>, cx: &mut Cx) {
         let Some(outgoing) = self.in_flight.get_mut(&id) else {

@@ -5,7 +5,8 @@
 //! outages.
 //!
 //! A token bucket limits the rate. It gains one round per interval and holds `gossip_burst` rounds.
-//! When it is empty the node sends once per interval, so packets are full under load.
+//! When it is empty the node sends once per interval, so packets are full under load. While the network
+//! [lags](Cx::lag), it sends even less often.
 
 use core::time::Duration;
 
@@ -62,10 +63,11 @@ impl Pace {
     /// Returns the time of the next periodic round, which is always allowed.
     pub(super) fn free_round(&self, cx: &Cx) -> Instant {
         let interval = nanos(cx.params.gossip_interval);
-        let since = nanos(cx.now.since(self.phase));
-        let rounds = match cx.now < self.phase {
-            true => 0,
-            false => since / interval + 1,
+        let earliest = cx.now + cx.lag() / 4;
+        let rounds = if earliest < self.phase {
+            0
+        } else {
+            nanos(earliest.since(self.phase)) / interval + 1
         };
         self.phase + Duration::from_nanos(rounds.saturating_mul(interval))
     }
@@ -76,7 +78,7 @@ impl Pace {
         let Some(more) = cx.params.gossip_burst.checked_sub(1) else {
             return false;
         };
-        self.spent <= at + cx.params.gossip_interval * u32::from(more)
+        cx.lag().is_zero() && self.spent <= at + cx.params.gossip_interval * u32::from(more)
     }
 }
 

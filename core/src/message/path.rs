@@ -16,6 +16,8 @@ pub(crate) struct PathMessage<'a> {
     #[serde(with = "postcard::fixint::le")]
     pub(crate) recipient: u32,
     pub(crate) leg: Leg<'a>,
+    /// How many other legs the body encloses, each of which has taken a detour itself.
+    pub(crate) nesting: u8,
     pub(crate) body: PathBody<'a>,
 }
 
@@ -64,8 +66,14 @@ pub(crate) enum PathBody<'a> {
     Datagram(#[serde(serialize_with = "crate::wire::native::field::bytes")] &'a [u8]),
     /// A piece of a datagram that does not fit into another one.
     Fragment(Fragment<'a>),
-    /// A challenge for which each leg that datagrams do not pass is tried over a stream.
+    /// A challenge whose legs may take detours of their own.
     LastChallenge,
+    /// Answers a [`LastChallenge`](Self::LastChallenge) that came through `relay`, but on the sender's own path.
+    /// The way back through the relay may be cut.
+    Confirmation {
+        #[serde(borrow)]
+        relay: RawName<'a>,
+    },
 }
 
 impl<'a> PathMessage<'a> {

@@ -72,6 +72,7 @@ impl Node {
         let mut name = Vec::new();
         let mut count = 0;
         let mut cursor = Cursor::default();
+        let refutations_before = self.cx.counters.refutations;
         while let Some(update) = codec::decode(&mut bytes, &mut name) {
             count += 1;
             let name = RawName::new(&name);
@@ -85,6 +86,9 @@ impl Node {
             if let (Some(slot), false) = (slot, is_report) {
                 self.batcher.on_batched(slot, &update, &self.members);
             }
+        }
+        if self.cx.counters.refutations > refutations_before {
+            self.batcher.stagger(count, &self.cx);
         }
         self.cx.counters.batches += u64::from(!is_report);
         self.cx.counters.dropped_malformed += u64::from(!bytes.is_empty());

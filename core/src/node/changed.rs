@@ -82,6 +82,9 @@ impl Node {
         if came || updated {
             self.broadcast.on_return(id());
         }
+        if before == Some(State::Dead) && self.broadcast.on_revival(&self.cx) {
+            self.repair.expect_backlog(&self.cx);
+        }
         if came {
             self.batcher.on_arrival(id(), slot, &self.cx);
             self.report(slot, MemberEventKind::Join, cause);
@@ -315,7 +318,14 @@ impl Node {
                 self.on_dial_ended(purpose, peer, Some(result.map(|()| wire)));
             }
             Role::Direct(message) => {
-                self.direct.on_result(message, result, &mut self.cx);
+                let may_have_detour = self.paths.has_detours()
+                    && matches!(
+                        result,
+                        Err(StreamFailure::Refused | StreamFailure::Unreachable)
+                    );
+                if !may_have_detour || !self.direct.retry_on_link(message, &mut self.cx) {
+                    self.direct.on_result(message, result, &mut self.cx);
+                }
                 self.direct.open_streams(&mut self.transport, &mut self.cx);
             }
             Role::Ping { seq, target, .. } => {

@@ -8,10 +8,6 @@ use crate::action::{StreamId, StreamInput};
 use crate::member::Slot;
 use crate::paths::{Arrival, Received};
 
-/// The consecutive timeouts of a link that start a search, unless a partial partition is known. Fewer are usually
-/// a busy peer, which a search would only load further.
-const TIMEOUTS_BEFORE_SEARCH: u8 = 4;
-
 impl Node {
     /// Handles [`Timer::Link`](crate::context::timers::Timer::Link), and looks for paths to silent peers.
     pub(super) fn expire_links(&mut self) {
@@ -23,7 +19,8 @@ impl Node {
             ..
         } = self;
         for silent in broadcast.on_timer(members, cx) {
-            if (paths.is_partitioned() || silent.timeouts >= TIMEOUTS_BEFORE_SEARCH)
+            if silent.timeouts >= paths.timeouts_before_search(silent.addr, cx)
+                && cx.lag().is_zero()
                 && paths.has_room_to_search(silent.addr, cx)
                 && let Some(slot) = broadcast.slot_of(&silent, members)
             {
@@ -53,7 +50,7 @@ impl Node {
             && let Some(from) = self.paths.on_tunnelled(&peer, &self.members, &mut self.cx)
         {
             let arrival = Arrival {
-                is_relayed: false,
+                wrappings: 0,
                 is_streamed: true,
             };
             for datagram in datagrams {

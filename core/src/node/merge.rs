@@ -143,11 +143,14 @@ impl Node {
         wire: Wire,
     ) -> Result<(), StreamFailure> {
         self.merge(sync, peer, wire, true)?;
-        let mut records = self.members.table().iter().map(|(_, record)| record);
+        let is_peer =
+            |record: &Record| record.state().is_live() && same_endpoint(record.profile.addr, peer);
         if purpose == Purpose::Reconnect
-            && records.any(|it| it.state().is_live() && same_endpoint(it.profile.addr, peer))
+            && let Some((slot, _)) = self.members.table().iter().find(|it| is_peer(it.1))
         {
             self.push_pull.redial.on_member_found(&mut self.cx);
+            // This stream may be the only way to it, and it would fail again before a probe has found that out.
+            self.paths.on_redialled(slot, &self.members, &mut self.cx);
         }
         Ok(())
     }

@@ -255,7 +255,12 @@ impl Node {
             Output::QueryEnded { query, summary } => Some(Action::QueryEnded { query, summary }),
             Output::Transmit(peer) => {
                 let transmission = self.broadcast.transmit(peer, &mut self.cx)?;
-                sent(self.pack(|it| it.write_transmission(transmission, buf)))
+                let detoured_before = self.cx.counters.detoured_datagrams;
+                let to = self.pack(|it| it.write_transmission(transmission, buf));
+                if self.cx.counters.detoured_datagrams > detoured_before {
+                    self.broadcast.on_detour(peer, &self.cx);
+                }
+                sent(to)
             }
             Output::HopAck { to, ack } => {
                 let to = Dest::unknown(to, Wire::Native);
@@ -268,9 +273,9 @@ impl Node {
             }
             Output::Path {
                 to,
-                over_stream,
+                carrier,
                 message,
-            } => sent(self.pack(|packer| packer.write_leg(&to, over_stream, &message, buf))),
+            } => sent(self.pack(|packer| packer.write_leg(&to, carrier, &message, buf))),
             Output::Tunnel { to, datagram } => {
                 self.transport.send_tunnelled(&to, &datagram, &mut self.cx);
                 None

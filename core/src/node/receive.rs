@@ -151,7 +151,7 @@ impl Node {
     fn on_message(&mut self, from: SocketAddr, wire: Wire, message: &Message<'_>) {
         match message {
             Message::Ping(ping) => self.on_ping(from, wire, ping),
-            Message::Ack(ack) => self.on_ack(wire, ack),
+            Message::Ack(ack) => self.on_ack(from, wire, ack),
             Message::IndirectPing(ping) => self.on_indirect_ping(from, wire, ping),
             Message::Nack(nack) => self.detector.on_nack(nack.seq, &mut self.cx),
             Message::Alive(alive) => self.on_alive(alive, Source::Local),
@@ -327,7 +327,7 @@ impl Node {
     }
 
     #[inline]
-    fn on_ack(&mut self, wire: Wire, ack: &Ack<'_>) {
+    fn on_ack(&mut self, from: SocketAddr, wire: Wire, ack: &Ack<'_>) {
         let checksums = self.repair.received.take();
         match self
             .detector
@@ -364,7 +364,13 @@ impl Node {
                     self.push_pull.exchange_soon(&mut self.cx);
                 }
             }
-            Acked::Indirect { slot, stream } => {
+            Acked::Indirect { slot, sent, stream } => {
+                if let Some(record) = self.members.get(slot)
+                    && same_endpoint(record.profile.addr, from)
+                {
+                    let round_trip = self.cx.now.since(sent);
+                    self.cx.on_round_trip(record.profile.id, round_trip);
+                }
                 self.paths
                     .on_indirect_answer(slot, &self.members, &mut self.cx);
                 if let Some(stream) = stream {

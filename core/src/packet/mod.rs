@@ -6,6 +6,7 @@ use core::net::SocketAddr;
 use crate::broadcast::{Content, PendingAck, Transmission};
 use crate::context::Cx;
 use crate::context::dest::Dest;
+use crate::context::outbox::Carrier;
 use crate::coordinates::Coordinates;
 use crate::gossip::{Gossip, accusation};
 use crate::kv::States;
@@ -40,8 +41,13 @@ pub(crate) enum Routing {
     Current,
     /// The same, and that path to this member is [tested](Paths::watch).
     Watched(Slot),
+    /// The same, but without a guess: the request has shown the way. Extra copies would also hide a lossy sender.
+    Reply,
     Direct,
     Tunnel(Slot),
+    /// The receiver's detour, for a leg with this nesting. Only the innermost also goes directly, so that copies
+    /// do not multiply.
+    Nested(u8),
 }
 
 impl Packer<'_> {
@@ -50,14 +56,14 @@ impl Packer<'_> {
     pub(crate) fn write_leg(
         &mut self,
         to: &Profile,
-        over_stream: bool,
+        carrier: Carrier,
         message: &[u8],
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
-        self.routing = if over_stream {
-            Routing::Tunnel(self.members.table().find((&to.name).into())?)
-        } else {
-            Routing::Direct
+        self.routing = match carrier {
+            Carrier::Datagram => Routing::Direct,
+            Carrier::Stream => Routing::Tunnel(self.members.table().find((&to.name).into())?),
+            Carrier::AnyPath { nesting } => Routing::Nested(nesting),
         };
         // Nothing is piggybacked, and unlike a lone packet it keeps to the packet budget.
         let to = Dest {
@@ -79,7 +85,8 @@ impl Packer<'_> {
         match self.routing {
             Routing::Current => {}
             Routing::Watched(peer) => self.paths.watch(peer, datagram, self.members, self.cx),
-            Routing::Direct => return false,
+            Routing::Reply if self.paths.has_detour_to(to.addr) => {}
+            Routing::Reply | Routing::Direct => return false,
             Routing::Tunnel(peer) => {
                 if let Some(peer) = self.members.get(peer) {
                     self.transport
@@ -87,8 +94,13 @@ impl Packer<'_> {
                 }
                 return true;
             }
+            Routing::Nested(nesting) => {
+                self.paths
+                    .divert(to, datagram, nesting + 1, self.members, self.cx);
+                return nesting > 0;
+            }
         }
-        self.paths.has_detours() && self.paths.divert(to, datagram, self.members, self.cx)
+        self.paths.has_detours() && self.paths.divert(to, datagram, 0, self.members, self.cx)
     }
 
     /// Writes a ping, with the suspicion if its target is a suspect. Like the other `write_`
@@ -140,6 +152,7 @@ impl Packer<'_> {
         forwarded: bool,
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
+        self.routing = Routing::Reply;
         let mut own = Vec::new();
         if !forwarded && let Some(coordinate) = self.coordinates.coordinate() {
             own = core::mem::take(&mut self.transport.scratch);

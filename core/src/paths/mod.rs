@@ -4,12 +4,14 @@
 //! Only the exceptions are stored: in a healthy cluster this part is empty and sends nothing.
 //!
 //! - `routes`: the peers that have a detour, and their return to the direct path
+//! - `guess`: the detour that a peer probably needs, judging by its address
 //! - `search`: finding a path when a peer does not answer
 //! - `caution`: holding searches back where they are unlikely to help
 //! - `send`: putting datagrams and path messages on a route
 //! - `receive`: answering challenges, and relaying for peers
 
 mod caution;
+mod guess;
 mod receive;
 mod routes;
 mod search;
@@ -36,11 +38,14 @@ use crate::time::Instant;
 /// The first release that understands path messages.
 const PATHS_SINCE: Release = [0, 1, 5];
 
+/// How deeply legs can be nested. That is enough for a chain of four relays, and ends a loop of stale routes.
+const MAX_NESTING: u8 = 3;
+
 /// A way to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Route {
     Direct,
-    /// Through this member. Either leg may be a stream.
+    /// Through this member. Either leg may be a stream, or have a relay of its own.
     Relay(Slot),
     Stream,
 }
@@ -48,9 +53,16 @@ enum Route {
 /// How a datagram has reached this node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Arrival {
-    pub(crate) is_relayed: bool,
+    /// The number of legs in which it was enclosed.
+    pub(crate) wrappings: u8,
     /// Whether any leg was a stream.
     pub(crate) is_streamed: bool,
+}
+
+impl Arrival {
+    pub(crate) const fn is_relayed(self) -> bool {
+        self.wrappings > 0
+    }
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -74,6 +86,11 @@ impl Paths {
         !self.routes.is_empty()
     }
 
+    #[inline]
+    pub(crate) fn has_detour_to(&self, peer: SocketAddr) -> bool {
+        self.has_detours() && self.routes.get(peer) != Route::Direct
+    }
+
     /// Returns `true` if a detour has lasted. A silent peer is then more likely out of reach than slow, so
     /// searches begin sooner.
     pub(crate) const fn is_partitioned(&self) -> bool {
@@ -82,6 +99,19 @@ impl Paths {
 
     pub(crate) fn is_relayed(&self, peer: SocketAddr) -> bool {
         matches!(self.routes.get(peer), Route::Relay(_))
+    }
+
+    /// Returns the consecutive timeouts of a link that start a search. Fewer are usually a busy peer or relay,
+    /// which a search would only load further.
+    pub(crate) fn timeouts_before_search(&self, peer: SocketAddr, cx: &Cx) -> u8 {
+        if !self.is_partitioned() || self.routes.has_answered_directly(peer) {
+            4
+        } else if self.routes.guess_relay(peer, cx).is_some() {
+            // The timeouts of a detour are longer.
+            2
+        } else {
+            1
+        }
     }
 
     /// Returns the lasting detours to live members, sorted by name.

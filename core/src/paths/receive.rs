@@ -3,7 +3,7 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use super::{Arrival, Paths, Route, endpoint, may_support_paths};
+use super::{Arrival, MAX_NESTING, Paths, Route, endpoint, may_support_paths};
 use crate::context::Cx;
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
@@ -36,8 +36,8 @@ impl Paths {
         members: &Members,
         cx: &mut Cx,
     ) -> Option<Received<'a>> {
-        // A relayed datagram never holds a path message, which bounds the nesting.
-        let Some(message) = PathMessage::decode(bytes).filter(|_| !self.arrival.is_relayed) else {
+        let is_in_bounds = self.arrival.wrappings <= MAX_NESTING;
+        let Some(message) = PathMessage::decode(bytes).filter(|_| is_in_bounds) else {
             cx.counters.dropped_malformed += 1;
             return None;
         };
@@ -47,16 +47,22 @@ impl Paths {
         }
         let (sender_slot, sender) = member(message.sender, members, cx)?;
         let mut arrival = Arrival {
-            is_relayed: true,
+            wrappings: self.arrival.wrappings + 1,
             ..self.arrival
         };
+        let is_confirmation = matches!(message.body, PathBody::Confirmation { .. });
         let ((peer, record), route) = match message.leg {
+            // It would pass for a test of the direct path.
+            Leg::Only if self.arrival.is_relayed() && !is_confirmation => {
+                cx.counters.dropped_malformed += 1;
+                return None;
+            }
             Leg::Only if arrival.is_streamed => ((sender_slot, sender), Route::Stream),
             Leg::Only => ((sender_slot, sender), Route::Direct),
             Leg::First { target } => {
                 let (_, target) = member(target, members, cx)?;
                 if self.admit_forward(bytes.len(), cx) {
-                    self.forward(sender, target, message.body, members, cx);
+                    self.forward(sender, target, &message, members, cx);
                 }
                 return None;
             }
@@ -72,7 +78,18 @@ impl Paths {
                 if route == Route::Direct && self.routes.take_early_test(addr, cx) {
                     self.challenge(peer, route, members, cx);
                 }
+                if message.body == PathBody::LastChallenge {
+                    let relay = message.sender.name;
+                    let body = PathBody::Confirmation { relay };
+                    self.send_leg(&record.profile, Leg::Only, body, 0, members, cx);
+                }
                 return None;
+            }
+            (PathBody::Confirmation { relay }, _) => {
+                let relay = members.table().find(relay);
+                let route = Route::Relay(relay.filter(|relay| ![peer, cx.me].contains(relay))?);
+                let is_new = self.on_response(peer, addr, route, members, cx);
+                return is_new.then_some(Received::Path(peer));
             }
             (PathBody::Response, _) => {
                 let is_new = self.on_response(peer, addr, route, members, cx);
@@ -125,15 +142,16 @@ impl Paths {
         &self,
         source: &Record,
         target: &Record,
-        body: PathBody<'_>,
+        message: &PathMessage<'_>,
         members: &Members,
         cx: &mut Cx,
     ) {
+        let PathMessage { body, nesting, .. } = *message;
         let leg = Leg::Second {
             source: endpoint(&source.profile),
             streamed: self.arrival.is_streamed,
         };
-        self.send_leg(&target.profile, leg, body, members, cx);
+        self.send_leg(&target.profile, leg, body, nesting, members, cx);
         match body {
             PathBody::Datagram(_) | PathBody::Fragment(_) => cx.counters.forwarded_datagrams += 1,
             PathBody::Challenge if !self.arrival.is_streamed => {
@@ -143,7 +161,7 @@ impl Paths {
                         target: target.profile.id as u32,
                         relay: (&relay.profile.name).into(),
                     };
-                    self.send_leg(&source.profile, Leg::Only, hint, members, cx);
+                    self.send_leg(&source.profile, Leg::Only, hint, 0, members, cx);
                 }
             }
             _ => {}

@@ -6,7 +6,7 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::Route;
+use super::{Route, guess};
 use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::member::Slot;
@@ -26,12 +26,16 @@ const QUICK_TESTS: u8 = 3;
 /// Probe intervals between the later tests of one direct path, at least.
 const TEST_PROBES: u32 = 3;
 
+/// Probe intervals after which a detour has outlasted more tests of its direct path than packet loss would.
+const ESTABLISHED_PROBES: u32 = 5;
+
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Routes {
     detours: BTreeMap<SocketAddr, Entry>,
-    /// The peers whose direct path has just returned, and until when their detoured datagrams count as stale.
-    restored: BTreeMap<SocketAddr, Instant>,
+    /// The peers whose direct path was in doubt, and when it answered. They are kept only while there are detours.
+    direct: BTreeMap<SocketAddr, Instant>,
     has_lasting: bool,
+    has_established: bool,
     next_turn: Instant,
 }
 
@@ -50,6 +54,14 @@ struct Entry {
 impl Entry {
     fn is_lasting(&self, cx: &Cx) -> bool {
         cx.now.since(self.since) >= cx.params.probe_interval
+    }
+
+    /// Returns the member through which the neighbours of this peer can probably be reached too.
+    const fn first_hop(&self) -> Slot {
+        match self.route {
+            Route::Relay(relay) => relay,
+            Route::Direct | Route::Stream => self.peer,
+        }
     }
 
     fn is_test_overdue(&self, cx: &Cx) -> bool {
@@ -89,10 +101,26 @@ impl Routes {
         self.has_lasting
     }
 
+    pub(super) const fn has_established(&self) -> bool {
+        self.has_established
+    }
+
     pub(super) fn get(&self, addr: SocketAddr) -> Route {
         self.detours
             .get(&addr)
             .map_or(Route::Direct, |entry| entry.route)
+    }
+
+    /// Returns the relay that a peer without a detour probably needs.
+    pub(super) fn guess_relay(&self, addr: SocketAddr, cx: &Cx) -> Option<Slot> {
+        if !self.has_lasting {
+            return None;
+        }
+        guess::nearest_detour(addr, cx.addr, &self.detours, &self.direct).map(Entry::first_hop)
+    }
+
+    pub(super) fn has_answered_directly(&self, addr: SocketAddr) -> bool {
+        self.direct.contains_key(&addr)
     }
 
     /// Records that something has arrived on a detour, which becomes the route to its peer.
@@ -103,6 +131,7 @@ impl Routes {
                 self.detours.remove(&idlest);
             }
         }
+        self.direct.remove(&addr);
         let entry = self.detours.entry(addr).or_insert(Entry {
             peer,
             route,
@@ -122,9 +151,9 @@ impl Routes {
     pub(super) fn follow(&mut self, addr: SocketAddr, peer: Slot, route: Route, cx: &mut Cx) {
         // Otherwise the datagrams in flight would keep both ends on the detour for ever.
         let is_stale = self
-            .restored
+            .direct
             .get(&addr)
-            .is_some_and(|until| cx.now < *until);
+            .is_some_and(|answered| cx.now.since(*answered) < cx.params.probe_timeout);
         // Other detours may lead through that stream.
         let replaces_stream = self.get(addr) == Route::Stream && route != Route::Stream;
         if !is_stale && !replaces_stream {
@@ -146,10 +175,19 @@ impl Routes {
     /// Returns a peer to its direct path. Returns two more peers to test, because one repair usually ends
     /// many detours.
     pub(super) fn restore(&mut self, addr: SocketAddr, cx: &Cx) -> [Option<Slot>; 2] {
+        if self.is_empty() {
+            return [None; 2];
+        }
+        if self.direct.len() >= MAX_DETOURS {
+            let oldest = self.direct.iter().min_by_key(|(_, answered)| **answered);
+            if let Some((&oldest, _)) = oldest {
+                self.direct.remove(&oldest);
+            }
+        }
+        self.direct.insert(addr, cx.now);
         if self.detours.remove(&addr).is_none() {
             return [None; 2];
         }
-        self.restored.insert(addr, cx.now + cx.params.probe_timeout);
         core::array::from_fn(|_| {
             let untested = self
                 .detours
@@ -171,7 +209,8 @@ impl Routes {
     /// Returns how to send a datagram, or `None` if its path is direct.
     pub(super) fn usage(&mut self, addr: SocketAddr, cx: &Cx) -> Option<Usage> {
         let entry = self.detours.get_mut(&addr)?;
-        let needs_test = entry.is_test_overdue(cx);
+        // A new detour may stem from the peer's wrong guess.
+        let needs_test = entry.tests == 0 || entry.is_test_overdue(cx);
         if needs_test {
             entry.begin_test(cx);
         }
@@ -186,15 +225,7 @@ impl Routes {
     /// Returns the first hops of the two detours nearest to an address, including its own. Neighbouring
     /// addresses tend to be behind the same fault.
     pub(super) fn relays_near(&self, addr: SocketAddr) -> impl Iterator<Item = Slot> {
-        let above = self.detours.range(addr..).next();
-        let below = self.detours.range(..addr).next_back();
-        above
-            .into_iter()
-            .chain(below)
-            .map(|(_, entry)| match entry.route {
-                Route::Relay(relay) => relay,
-                Route::Direct | Route::Stream => entry.peer,
-            })
+        guess::adjacent(&self.detours, addr).map(|(_, entry)| entry.first_hop())
     }
 
     pub(super) fn has_stream(&self) -> bool {
@@ -212,8 +243,19 @@ impl Routes {
             let idle = cx.params.probe_interval * IDLE_PROBES;
             self.detours
                 .retain(|_, entry| cx.now.since(entry.heard) < idle);
-            self.restored.retain(|_, until| cx.now < *until);
+            let memory = if self.is_empty() {
+                cx.params.probe_timeout
+            } else {
+                idle
+            };
+            self.direct
+                .retain(|_, answered| cx.now.since(*answered) < memory);
             self.has_lasting = self.detours.values().any(|entry| entry.is_lasting(cx));
+            let established = cx.params.probe_interval * ESTABLISHED_PROBES;
+            self.has_established = self
+                .detours
+                .values()
+                .any(|entry| cx.now.since(entry.since) >= established);
             tested = self
                 .detours
                 .values_mut()
@@ -221,7 +263,7 @@ impl Routes {
                 .min_by_key(|entry| (entry.tests, entry.tested))
                 .map(|entry| entry.begin_test(cx));
         }
-        if self.has_lasting || !self.detours.is_empty() || !self.restored.is_empty() {
+        if self.has_lasting || !self.detours.is_empty() || !self.direct.is_empty() {
             cx.timers.set_earlier(Timer::Path, self.next_turn);
         }
         tested

@@ -1,7 +1,7 @@
 //! Finds a path to a peer that does not answer.
 //!
 //! Each round challenges the peer directly and through a few relays: first those that have worked, then
-//! random ones. The last resort is a stream. The first response decides. A member that is asked to relay
+//! random ones. The last resorts are a stream and a chain of relays. The first response decides. A member that is asked to relay
 //! also names the relay that it uses itself, so that a rare bridge becomes known to all within a few rounds.
 
 use alloc::vec::Vec;
@@ -47,6 +47,8 @@ const MAX_HELD: usize = 4;
 pub(super) struct Search {
     peer: Slot,
     began: Instant,
+    /// Whether its initial delay is over.
+    has_begun: bool,
     /// The challenges that the direct path still gets before the first round.
     head_start: u8,
     /// The rounds so far, and in total.
@@ -57,6 +59,13 @@ pub(super) struct Search {
     order: Order,
     tried: Vec<Slot>,
     held: Vec<Vec<u8>>,
+}
+
+impl Search {
+    /// Returns `true` in and after the last round, in which a path may have several relays.
+    const fn is_ending(&self) -> bool {
+        self.round + 1 >= ROUNDS
+    }
 }
 
 impl Paths {
@@ -95,6 +104,13 @@ impl Paths {
     /// Looks for a path to a peer that has answered only through a helper or over a stream.
     pub(crate) fn on_indirect_answer(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
         self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
+    }
+
+    /// Tests the direct path to a peer that a redial has revived, and looks for another if it does not answer.
+    pub(crate) fn on_redialled(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
+        if self.begin_search(peer, ROUNDS, cx.params.probe_timeout, members, cx) {
+            self.challenge(peer, Route::Direct, members, cx);
+        }
     }
 
     /// Tests the path of a datagram that its sender does not retransmit, and sends it again if there is a
@@ -148,6 +164,7 @@ impl Paths {
         let search = Search {
             peer,
             began: cx.now,
+            has_begun: false,
             head_start: self.caution.head_start(cx),
             round: 0,
             rounds,
@@ -183,6 +200,7 @@ impl Paths {
 
     fn run_round(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
         self.challenge(search.peer, Route::Direct, members, cx);
+        search.has_begun = true;
         if search.head_start > 0 {
             search.head_start -= 1;
             search.due = cx.now + self.caution.round_trip().max(round_time(0, cx));
@@ -213,12 +231,18 @@ impl Paths {
     }
 
     fn try_relays(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
-        if search.round == ROUNDS - 1 && self.has_detours() {
-            // The best relays get a second try, now with streams.
+        let mut count = usize::from(cx.params.indirect_checks);
+        if search.round + 2 >= ROUNDS && self.has_detours() {
+            // The best relays get further tries, because a busy one drops datagrams. They must not displace the
+            // random ones.
+            search.tried.clear();
+            count *= 2;
+        } else if search.is_ending() {
+            // A small cluster has no other relays left for the last challenge.
             search.tried.clear();
         }
         let before = search.tried.len();
-        let wanted = before + usize::from(cx.params.indirect_checks);
+        let wanted = before + count;
         for relay in self
             .routes
             .relays_near(addr)
@@ -246,7 +270,7 @@ impl Paths {
     /// Challenges the peer through a member, unless that has been tried or cannot relay.
     fn try_relay(&self, relay: Slot, search: &mut Search, members: &Members, cx: &mut Cx) {
         let is_untried = search.tried.len() < MAX_TRIED && !search.tried.contains(&relay);
-        let is_last = search.round >= ROUNDS - 1;
+        let is_last = search.is_ending();
         let is_third = relay != cx.me && relay != search.peer;
         let can_relay = members.get(relay).is_some_and(|record| {
             record.state().is_live()
@@ -309,8 +333,8 @@ impl Paths {
         };
         match route {
             Route::Direct => {
-                // A watched datagram has raised no alarm.
-                if search.held.is_empty() {
+                // A test that was only a precaution has raised no alarm.
+                if search.held.is_empty() && search.has_begun {
                     self.caution
                         .on_false_alarm(Some(cx.now.since(search.began)), cx);
                 }
@@ -323,7 +347,7 @@ impl Paths {
         self.routes.insert(addr, peer, route, cx);
         if before != route {
             for datagram in &search.held {
-                self.send_datagram(peer, route, datagram, members, cx);
+                self.send_datagram(peer, route, datagram, 0, members, cx);
             }
         }
         before != route

@@ -5,29 +5,34 @@ use alloc::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Paths, Route, endpoint};
+use super::{MAX_NESTING, Paths, Route, endpoint, may_support_paths};
 use crate::context::Cx;
 use crate::context::dest::Dest;
-use crate::context::outbox::Output;
+use crate::context::outbox::{Carrier, Output};
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
+use crate::membership::table::record::Record;
 use crate::message::{Fragment, Leg, PathBody, PathMessage};
 use crate::wire::Wire;
 
 /// Bytes that a leg adds to a datagram or a fragment of one, at most, without its two names.
 const LEG_OVERHEAD: usize = 48;
 
+/// Bytes up to which a datagram always goes directly too. Acks then get through where a detour works one way only.
+const SMALL_DATAGRAM: usize = 256;
+
 impl Paths {
     /// Sends a finished datagram on its peer's detour, if there is one. Returns `true` if that replaces the
     /// direct path.
     ///
-    /// Unless the detour has just worked, the datagram takes both paths. A stale detour thus loses nothing that
-    /// would have arrived without it.
+    /// Unless the datagram is large and the detour has just worked, it takes both paths. A stale or guessed detour thus loses
+    /// nothing that would have arrived without it. `nesting` counts the legs that the datagram holds.
     #[inline(never)]
     pub(crate) fn divert(
         &mut self,
         to: Dest,
         datagram: &[u8],
+        nesting: u8,
         members: &Members,
         cx: &mut Cx,
     ) -> bool {
@@ -35,13 +40,30 @@ impl Paths {
             return false;
         }
         let Some(usage) = self.routes.usage(to.addr, cx) else {
+            if let Some((peer, relay)) = self.guess(to, members, cx) {
+                self.send_datagram(peer, Route::Relay(relay), datagram, nesting, members, cx);
+            }
             return false;
         };
         if usage.needs_test {
             self.challenge(usage.peer, Route::Direct, members, cx);
         }
-        self.send_datagram(usage.peer, usage.route, datagram, members, cx);
-        usage.is_fresh
+        self.send_datagram(usage.peer, usage.route, datagram, nesting, members, cx);
+        usage.is_fresh && datagram.len() > SMALL_DATAGRAM && !self.is_chain(usage.route, members)
+    }
+
+    /// Returns `true` if a route's relay needs a relay itself. What has arrived through it then shows nothing about
+    /// the way back.
+    fn is_chain(&self, route: Route, members: &Members) -> bool {
+        let is_relayed = |record: &Record| self.is_relayed(record.profile.addr);
+        matches!(route, Route::Relay(relay) if members.get(relay).is_some_and(is_relayed))
+    }
+
+    /// Returns the member at a destination, and the relay that it probably needs.
+    fn guess(&self, to: Dest, members: &Members, cx: &Cx) -> Option<(Slot, Slot)> {
+        let relay = self.routes.guess_relay(to.addr, cx)?;
+        let peer = members.slot_at(to).filter(|peer| *peer != relay)?;
+        may_support_paths(&members.get(peer)?.profile, cx).then_some((peer, relay))
     }
 
     pub(super) fn send_datagram(
@@ -49,6 +71,7 @@ impl Paths {
         peer: Slot,
         route: Route,
         datagram: &[u8],
+        nesting: u8,
         members: &Members,
         cx: &mut Cx,
     ) {
@@ -72,7 +95,8 @@ impl Paths {
         let overhead = LEG_OVERHEAD + cx.name.len() + name_len(peer).max(name_len(relay));
         let room = cx.packet_capacity.saturating_sub(overhead);
         if datagram.len() <= room {
-            return self.send(peer, route, PathBody::Datagram(datagram), members, cx);
+            let body = PathBody::Datagram(datagram);
+            return self.send_through(relay, peer, body, nesting, members, cx);
         }
         if room == 0 {
             cx.counters.refused_forwards += 1;
@@ -89,7 +113,8 @@ impl Paths {
                 count,
                 bytes,
             };
-            self.send(peer, route, PathBody::Fragment(fragment), members, cx);
+            let body = PathBody::Fragment(fragment);
+            self.send_through(relay, peer, body, nesting, members, cx);
         }
     }
 
@@ -105,58 +130,93 @@ impl Paths {
         members: &Members,
         cx: &mut Cx,
     ) {
-        let Some(peer) = members.get(peer).map(|record| &record.profile) else {
-            return;
+        let carrier = match route {
+            Route::Direct => Carrier::Datagram,
+            Route::Stream => Carrier::Stream,
+            Route::Relay(relay) => return self.send_through(relay, peer, body, 0, members, cx),
         };
-        match route {
-            Route::Direct | Route::Stream => {
-                queue(peer, route == Route::Stream, Leg::Only, body, members, cx)
-            }
-            Route::Relay(relay) => {
-                if let Some(relay) = members.get(relay) {
-                    let target = endpoint(peer);
-                    self.send_leg(&relay.profile, Leg::First { target }, body, members, cx);
-                }
-            }
+        if let Some(peer) = members.get(peer) {
+            let message = message(&peer.profile, Leg::Only, body, 0, members, cx);
+            queue(&peer.profile, carrier, &message, cx);
         }
     }
 
-    /// Sends one leg of a path. It never takes another relay, so no message can loop.
+    fn send_through(
+        &self,
+        relay: Slot,
+        peer: Slot,
+        body: PathBody<'_>,
+        nesting: u8,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        if let (Some(relay), Some(peer)) = (members.get(relay), members.get(peer)) {
+            let target = endpoint(&peer.profile);
+            let leg = Leg::First { target };
+            self.send_leg(&relay.profile, leg, body, nesting, members, cx);
+        }
+    }
+
+    /// Sends one leg of a path. A search prefers a single relay, so only the legs of its last challenges
+    /// may take further ones.
     pub(super) fn send_leg(
         &self,
         to: &Arc<Profile>,
         leg: Leg<'_>,
         body: PathBody<'_>,
+        nesting: u8,
         members: &Members,
         cx: &mut Cx,
     ) {
-        let over_stream = match self.routes.get(to.addr) {
-            Route::Direct => false,
-            Route::Relay(_) => body == PathBody::LastChallenge && cx.params.stream_ping,
-            Route::Stream => true,
+        let is_early_search = matches!(body, PathBody::Challenge | PathBody::Hint { .. });
+        let carrier = match self.routes.get(to.addr) {
+            Route::Stream => Carrier::Stream,
+            _ if is_early_search || nesting >= MAX_NESTING => Carrier::Datagram,
+            // Packet loss causes brief detours, and chains of those would multiply the traffic.
+            _ if !self.routes.has_established() => Carrier::Datagram,
+            // A relay is chosen because it can be reached, so a guess could only be wrong.
+            Route::Direct if matches!(leg, Leg::First { .. }) => Carrier::Datagram,
+            // A guess is an extra copy, and only the innermost leg may have one.
+            Route::Direct if nesting > 0 => Carrier::Datagram,
+            Route::Relay(relay) if comes_from(leg, relay, members) => Carrier::Datagram,
+            Route::Direct | Route::Relay(_) => Carrier::AnyPath { nesting },
         };
-        queue(to, over_stream, leg, body, members, cx);
+        let message = message(to, leg, body, nesting, members, cx);
+        queue(to, carrier, &message, cx);
     }
 }
 
-fn queue(
-    to: &Arc<Profile>,
-    over_stream: bool,
-    leg: Leg<'_>,
-    body: PathBody<'_>,
-    members: &Members,
-    cx: &mut Cx,
-) {
-    let message = PathMessage {
+/// Returns `true` if a leg relays for this member, which would only send it back.
+fn comes_from(leg: Leg<'_>, member: Slot, members: &Members) -> bool {
+    let is_member = |source| {
+        members
+            .get(member)
+            .is_some_and(|it| endpoint(&it.profile) == source)
+    };
+    matches!(leg, Leg::Second { source, .. } if is_member(source))
+}
+
+fn message<'a>(
+    to: &Profile,
+    leg: Leg<'a>,
+    body: PathBody<'a>,
+    nesting: u8,
+    members: &'a Members,
+    cx: &Cx,
+) -> PathMessage<'a> {
+    PathMessage {
         sender: endpoint(&members.own(cx).profile),
         recipient: endpoint(to).hash,
         leg,
+        nesting,
         body,
-    };
-    let message = message.encode();
+    }
+}
+
+fn queue(to: &Arc<Profile>, carrier: Carrier, message: &PathMessage<'_>, cx: &mut Cx) {
     cx.push(Output::Path {
         to: Arc::clone(to),
-        over_stream,
-        message,
+        carrier,
+        message: message.encode(),
     });
 }

@@ -114,9 +114,10 @@ struct Probe {
 pub(crate) enum Acked {
     /// The member that is being probed answered directly.
     Direct { slot: Slot, sent: Instant },
-    /// It answered through a helper. The stream ping can be closed.
+    /// It answered late, or through a helper. The stream ping can be closed.
     Indirect {
         slot: Slot,
+        sent: Instant,
         stream: Option<StreamId>,
     },
     /// It answered on a detour. The stream ping can be closed.
@@ -160,8 +161,13 @@ impl Detector {
         // A node that missed many moves has a high health score because of old addresses, not a stall.
         let catching_up =
             self.contested.take_found_move() && next.is_some_and(|it| it.1.is_claimed());
-        let [interval, timeout] = [cx.params.probe_interval, cx.params.probe_timeout]
+        let [mut interval, mut timeout] = [cx.params.probe_interval, cx.params.probe_timeout]
             .map(|it| if catching_up { it } else { self.scaled(it, cx) });
+        let lag = cx.lag();
+        if !lag.is_zero() {
+            interval += lag;
+            timeout += lag / 2;
+        }
         cx.timers.set(Timer::Probe, cx.now + interval);
         let Some((slot, record)) = next else {
             return;
@@ -240,7 +246,7 @@ impl Detector {
             .params
             .probe_interval
             .saturating_sub(cx.params.probe_timeout);
-        probe.end = probe.end.max(cx.now + stage);
+        probe.end = probe.end.max(cx.now + stage + cx.lag() / 2);
         cx.timers.set(Timer::ProbeEnd, probe.end);
         cx.timers.set(Timer::Probe, probe.end);
 
@@ -349,7 +355,7 @@ impl Detector {
         {
             self.adjust_health(blame, cx);
         }
-        if probe.nacks_expected > 0 && probe.nacks == 0 {
+        if probe.nacks == 0 {
             self.begin_census(members, cx);
         }
         let refused = probe.refused.len() >= WITNESSES.max(probe.witnesses.into());
@@ -430,16 +436,19 @@ impl Detector {
             let member = record.to_member(cx.params.wires);
             cx.counters.probes_saved_by_stream += 1;
             cx.event(Event::DatagramsLost { member });
-        } else if arrival.is_relayed || probe.indirect {
+        } else if arrival.is_relayed() || probe.indirect {
             cx.counters.probes_saved_by_helpers += 1;
         }
-        if arrival.is_relayed || arrival.is_streamed {
+        if arrival.is_relayed() || arrival.is_streamed {
             let Probe { slot, stream, .. } = probe;
             return Acked::Detoured { slot, stream };
         }
         if probe.indirect {
-            let Probe { slot, stream, .. } = probe;
-            return Acked::Indirect { slot, stream };
+            return Acked::Indirect {
+                slot: probe.slot,
+                sent: probe.sent,
+                stream: probe.stream,
+            };
         }
         let Probe { slot, sent, .. } = probe;
         Acked::Direct { slot, sent }

@@ -50,15 +50,18 @@ pub(super) struct Fetch {
     pub(super) is_partial: bool,
     /// Whether another peer has supplied data since the request.
     pub(super) is_overtaken: bool,
-    /// When the first fragment of the delta arrived.
+    /// When the request was sent, and when the first fragment of the delta arrived.
+    began: Instant,
     receiving_since: Option<Instant>,
     deadline: Instant,
 }
 
 impl Fetch {
-    /// Returns the budget that would have taken one probe timeout, after a delta of `bytes`.
+    /// Returns the budget that would have taken one probe timeout, after a delta of `bytes`. With the wait for
+    /// its first fragment, which is long if other transfers fill the link, it may take twice that.
     fn next_budget(&self, bytes: usize, cx: &Cx) -> u32 {
-        let took = cx.now.since(self.receiving_since.unwrap_or(cx.now));
+        let receiving = cx.now.since(self.receiving_since.unwrap_or(cx.now));
+        let took = receiving.max(cx.now.since(self.began) / 2);
         let in_time = cx.params.probe_timeout.as_micros() * bytes as u128 / took.as_micros().max(1);
         let most = MAX_BUDGET.min(self.budget * GROWTH);
         in_time.clamp(MIN_BUDGET.into(), most.into()) as u32
@@ -129,7 +132,8 @@ impl Fetches {
         cx: &Cx,
     ) -> u32 {
         let budget = self.budget(topic, peer);
-        let timeout = if self.awaits_summary(topic, peer) || cx.now < self.late_until {
+        let is_slow = cx.now < self.late_until || !cx.lag().is_zero();
+        let timeout = if self.awaits_summary(topic, peer) || is_slow {
             silence(cx)
         } else {
             cx.params.probe_timeout
@@ -142,6 +146,7 @@ impl Fetches {
             is_requested: true,
             is_partial,
             is_overtaken: false,
+            began: cx.now,
             receiving_since: None,
             deadline: cx.now + timeout,
         });
@@ -214,6 +219,7 @@ impl Fetches {
             is_requested: false,
             is_partial: false,
             is_overtaken: false,
+            began: cx.now,
             receiving_since: None,
             deadline: cx.now + silence(cx),
         });
@@ -221,7 +227,7 @@ impl Fetches {
 }
 
 fn silence(cx: &Cx) -> Duration {
-    cx.params.probe_interval * SILENCE_PROBES
+    cx.time_of_probes(SILENCE_PROBES)
 }
 
 #[cfg(test)]

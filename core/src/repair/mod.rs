@@ -63,6 +63,9 @@ const AGREEMENT_PROBES: u32 = 8;
 /// Probe intervals without progress after which a gap is given up.
 pub(crate) const GAP_TIMEOUT_PROBES: u32 = 10;
 
+/// The same after a sign of a backlog. On a slow link, a node can wait long for its turn.
+const BACKLOG_PATIENCE_PROBES: u32 = 45;
+
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct Schedule {
     /// The end of the backoff.
@@ -82,7 +85,7 @@ struct Schedule {
 
 impl Schedule {
     fn has_received_backlog(&self, probes: u32, cx: &Cx) -> bool {
-        let is_recent = |at| cx.now < at + cx.params.probe_interval * probes;
+        let is_recent = |at| cx.now < at + cx.time_of_probes(probes);
         self.backlog_at.is_some_and(is_recent)
     }
 
@@ -127,6 +130,7 @@ pub(crate) struct Repair {
     agreed_until: Instant,
     topics: [Schedule; Topic::COMPARED.len()],
     serving_until: Instant,
+    keep_gaps_until: Instant,
     fetches: Fetches,
 }
 
@@ -197,9 +201,15 @@ impl Repair {
         self.topics[topic as usize].has_received_backlog(BACKLOG_PROBES, cx)
     }
 
+    /// Notes that a partition has healed, so that a backlog may be on its way.
+    pub(crate) fn expect_backlog(&mut self, cx: &Cx) {
+        self.keep_gaps_until = cx.now + cx.params.probe_interval * BACKLOG_PATIENCE_PROBES;
+    }
+
     /// Returns true if gaps may be given up. Their events may otherwise be further back in a backlog.
     pub(crate) fn may_give_up_gaps(&self, cx: &Cx) -> bool {
-        !self.topics[Topic::Events as usize].has_received_backlog(GAP_TIMEOUT_PROBES, cx)
+        let events = &self.topics[Topic::Events as usize];
+        self.keep_gaps_until <= cx.now && !events.has_received_backlog(BACKLOG_PATIENCE_PROBES, cx)
     }
 
     /// Returns true if a peer's summary may be answered with a request.

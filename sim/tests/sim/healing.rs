@@ -34,6 +34,17 @@ fn a_backlog_crosses_a_slow_link_about_once_and_fails_no_member() -> Result<(), 
 }
 
 #[test]
+fn a_link_that_delays_probes_still_carries_every_event() -> Result<(), Failure> {
+    for seed in 0..3 {
+        let healing = two_sites().measure_healing(Backlog::BusyEvents, 500, 16_000, seed)?;
+        let case = format!("seed {seed}: {healing:?}");
+        assert!(healing.backlog.is_some_and(|it| it < 120.0), "{case}");
+        assert_eq!(healing.missed, 0, "{case}");
+    }
+    Ok(())
+}
+
+#[test]
 fn a_load_above_the_capacity_of_a_link_slows_its_senders_and_fails_no_member() -> Result<(), Failure>
 {
     let mut world = World::builder(1).nodes(12).joined().build();

@@ -34,6 +34,8 @@ macro_rules! scenarios_hold {
 }
 
 scenarios_hold! {
+    brief_detours_do_not_multiply_the_traffic: "64000385-detours-under-loss",
+    a_redial_brings_back_a_path: "48-one-stream-to-one-peer",
     an_event_waits_for_the_gossip_interval_of_its_sender: "62000668-own-gossip-interval",
     a_partition_loses_no_event_silently: "both-sides-send",
     distance_causes_no_repair: "events-across-regions",

@@ -110,12 +110,17 @@ impl Members {
             self.pings.send(verdict.slot, cx);
             pinged.push(verdict);
         }
+        let end = cx.now + round_time(&cx.params) + cx.lag();
+        let end = self.rounds.0.back().map_or(end, |last| last.end.max(end));
+        // A longer round also needs a late ping, because the member may restart during it.
+        let extension = end.since(cx.now + round_time(&cx.params));
+        let second_ping = cx.now + cx.params.probe_timeout + extension;
         self.rounds.0.push_back(Round {
             by,
             pinged,
             unpinged: verdicts,
-            second_ping: is_few.then_some(cx.now + cx.params.probe_timeout),
-            end: cx.now + round_time(&cx.params),
+            second_ping: (is_few || !extension.is_zero()).then_some(second_ping),
+            end,
         });
         self.watch_suspicions(cx);
     }

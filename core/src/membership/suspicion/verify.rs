@@ -63,7 +63,8 @@ impl Members {
         while let Some((slot, mut suspicion)) = self.suspicions.first_due(cx.now) {
             let mut is_verdict = suspicion.take_verdict(cx.now);
             if !is_verdict {
-                let Some((stage, wake)) = self.next_stage(slot, &suspicion, cx) else {
+                let next = self.next_stage(slot, &suspicion, cx);
+                let Some((stage, wake)) = next.or_else(|| await_late_answer(&suspicion, cx)) else {
                     let source = match suspicion.has_sent_verdict()
                         || self.is_verifying(self.verdict_on(slot))
                     {
@@ -245,4 +246,12 @@ impl Members {
         let by = Accuser::member(cx.me);
         self.mark_departed(slot, State::Dead, incarnation, by, cause, cx)
     }
+}
+
+/// Returns a further wait for a suspect that would fail now, if its answer may be in the queue of a full link. That
+/// wait ends with a round of its own, because the member may have restarted since the last.
+fn await_late_answer(suspicion: &Suspicion, cx: &Cx) -> Option<(Stage, Instant)> {
+    let lag = cx.lag();
+    let next_round = suspicion.deadline() + lag * 2;
+    (!lag.is_zero() && cx.now < next_round).then_some((Stage::Waiting, next_round))
 }

@@ -124,18 +124,48 @@ fn all_work_crosses_over_streams_where_datagrams_are_dropped() {
 }
 
 #[test]
-fn a_relay_is_found_that_only_a_stream_reaches() {
-    // Datagrams pass along the chain 0, 1, 2, 3, and streams also between 0 and 2.
-    let mut cluster = encrypted(4);
-    cluster.passes_tunnels = true;
-    cluster.deaf.extend([(0, 2), (2, 0)]);
-    cluster.sever(0..1, 3..4);
-    cluster.run(10 * SECOND);
-    assert_eq!(path(&cluster, 0, 2), PeerPath::Relay(name(1)));
-    cluster.sever(1..2, 3..4);
+fn all_work_crosses_a_chain_of_relays() {
+    let mut cluster = encrypted(5);
+    for node in 0..3 {
+        cluster.sever(node..node + 1, node + 2..5);
+    }
+    cluster.run(60 * SECOND);
+    cluster.events.clear();
+    assert_works(&mut cluster, 4);
+}
+
+#[test]
+fn the_neighbour_of_a_detoured_peer_needs_no_search() {
+    let mut cluster = Cluster::joined(48, Config::lan());
+    cluster.sever(0..8, 15..47);
     cluster.run(20 * SECOND);
-    assert_works(&mut cluster, 3);
-    assert_eq!(path(&cluster, 0, 3), PeerPath::Relay(name(2)));
+    let searches = |cluster: &Cluster| cluster.nodes[0].counters().path_searches;
+    let before = searches(&cluster);
+    let untried = (15..47).filter(|&peer| path(&cluster, 0, peer) == PeerPath::Direct);
+    let untried = Vec::from_iter(untried);
+    for &peer in &untried {
+        cluster.nodes[0]
+            .send(&name(peer), b"", cluster.now)
+            .unwrap();
+    }
+    cluster.run(SECOND / 2);
+    assert!(untried.len() > 8 && cluster.outcomes.len() == untried.len());
+    assert!(searches(&cluster) - before <= 2);
+}
+
+#[test]
+fn a_rejected_stream_does_not_fail_a_message_that_a_relay_can_carry() {
+    let mut cluster = Cluster::joined(4, Config::lan());
+    cluster.sever(0..1, 1..2);
+    cluster.run(8 * SECOND);
+    cluster.deaf.extend([(0, 2), (2, 0)]);
+    cluster.refusing.insert((0, 2));
+    let payload = vec![7; 100_000];
+    cluster.nodes[0]
+        .send(&name(2), &payload, cluster.now)
+        .unwrap();
+    cluster.run(3 * SECOND);
+    assert_eq!(cluster.outcomes, [(0, Outcome::Sent(Ok(())))]);
 }
 
 #[test]
@@ -212,6 +242,7 @@ fn relays(cluster: &mut Cluster, source: (usize, usize), target: (usize, usize))
                 hash: hash(target.1),
             },
         },
+        nesting: 0,
         body: PathBody::Datagram(&[0; 1_000]),
     };
     let bytes = packet(&Message::Path(&message.encode()));

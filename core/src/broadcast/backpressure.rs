@@ -1,0 +1,70 @@
+//! Tells senders when the queues of the links are too long.
+
+use super::Broadcast;
+use super::link::{Link, MAX_QUEUED_BYTES};
+use super::tree::{self, Child};
+use crate::context::Cx;
+use crate::error::CommandError;
+use crate::membership::Members;
+use crate::message::Payload;
+use crate::stats::QueueStats;
+
+/// Bytes queued for a child above which senders should wait.
+const CONGESTED_BYTES: usize = 32 << 10;
+
+impl Broadcast {
+    /// Returns true if senders should wait.
+    pub(crate) fn is_congested(&self, members: &Members, cx: &Cx) -> bool {
+        // On a thin link, fewer bytes than that would expire in the queue.
+        let is_backlogged = |link: &Link| {
+            let is_late = || link.queue_age(cx.now) > cx.params.probe_interval;
+            Some(link.backlog(cx)? > CONGESTED_BYTES || is_late())
+        };
+        // A gateway that is slow by itself has already been passed over, so this is the link to its site.
+        let is_slow_site = |child: &Child| {
+            let is_remote = |site| site != tree::site(members.own(cx).profile.position);
+            child.site.is_some_and(is_remote)
+                && self.links.get(child.id).and_then(is_backlogged) == Some(true)
+        };
+        self.most_children(is_backlogged) || self.children.iter().any(is_slow_site)
+    }
+
+    /// Refuses a new broadcast if the queues are half full. The other half is for relaying.
+    pub(crate) fn check_capacity(&self, cx: &Cx) -> Result<(), CommandError> {
+        if self.most_children(|link| Some(link.backlog(cx)? > MAX_QUEUED_BYTES / 2)) {
+            return Err(CommandError::Overloaded);
+        }
+        Ok(())
+    }
+
+    /// Returns true if `test` holds for most of the children that it judges. One slow receiver thus slows no
+    /// sender.
+    fn most_children(&self, test: impl Fn(&Link) -> Option<bool>) -> bool {
+        let children = self.children.iter();
+        let results = children.filter_map(|child| test(self.links.get(child.id)?));
+        results.clone().filter(|holds| *holds).count() * 2 > results.count()
+    }
+
+    /// Returns the depth and the age of the longest queue to a responsive peer, counting the
+    /// payloads that `select` accepts.
+    pub(crate) fn queue(&self, select: fn(Payload<'_>) -> bool, cx: &Cx) -> QueueStats {
+        let stats = |link: &Link| {
+            let mut items = link
+                .items()
+                .filter(|it| link.peer.decode(&it.payload).is_some_and(select));
+            let age = cx.now.since(items.next()?.created);
+            let depth = 1 + items.count();
+            Some(QueueStats {
+                depth,
+                age,
+                displaced: 0,
+            })
+        };
+        let queues = self
+            .links
+            .active()
+            .filter(|it| it.backlog(cx).is_some())
+            .filter_map(stats);
+        queues.max_by_key(|it| it.depth).unwrap_or_default()
+    }
+}
