@@ -40,7 +40,8 @@ fn named_lossy(world: &mut World, time: Duration) -> Result<Vec<usize>, Failure>
 #[test]
 fn exactly_the_lossy_members_are_named() -> Result<(), Failure> {
     for (nodes, lossy) in [(3, 1), (10, 2), (100, 10)] {
-        let named = named_lossy(&mut lossy_world(nodes, 0..lossy), 60 * SECOND)?;
+        // This is the tracker's window. Half of it names all of ten members only in some seeds.
+        let named = named_lossy(&mut lossy_world(nodes, 0..lossy), 120 * SECOND)?;
         assert_eq!(named, Vec::from_iter(0..lossy), "of {nodes}");
     }
     Ok(())
