@@ -39,7 +39,6 @@ fn acks_that_came_during_a_stall_are_read_before_timers_fire() {
         let joined = a.join(&[seed]).await.unwrap();
         assert_eq!(joined.contacted.len(), 1);
         let stats = async || a.stats().await.unwrap();
-        let dialled = stats().await.sockets.streams_dialled;
         for _ in 0..5 {
             // This task resumes after the node's next ping, and blocks the thread until the ack is
             // in the socket and overdue.
@@ -47,10 +46,11 @@ fn acks_that_came_during_a_stall_are_read_before_timers_fire() {
             while stats().await.counters.probes == before {}
             std::thread::sleep(Duration::from_millis(400));
             // The command wakes the node before tokio polls the sockets. Unless the node reads its
-            // socket directly, it falls back to a stream ping.
+            // socket directly, the probe enters its indirect stage. A dial would not show that, because
+            // the node also dials to answer the peer's search for a path.
             let stats = stats().await;
             assert_eq!(stats.counters.failed_probes, 0);
-            assert_eq!(stats.sockets.streams_dialled, dialled);
+            assert_eq!(stats.counters.probes_saved_by_helpers, 0);
         }
         let members = a.members().await.unwrap();
         assert!(members.iter().all(|m| m.status() == Status::Alive));
