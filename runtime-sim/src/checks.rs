@@ -47,16 +47,19 @@ impl<S> Invariant<S> {
     }
 }
 
-/// Fails if a check has looked only for nodes that do not exist, as with a misspelt name.
+/// Fails if a check has looked for services and never found one, as with a misspelt name.
 fn check_lookups(lookups: &Lookups, bridge: &Bridge, world: &World) -> Result<(), Failure> {
     let missed = lookups.missed.borrow();
-    match missed.first() {
-        Some(name) if !lookups.has_found.get() && !missed.iter().any(|name| bridge.knows(name)) => {
-            let found = format!("it has looked for '{name}', but no node has that name");
-            Err(world.failure("each check sees a service", found))
-        }
-        _ => Ok(()),
-    }
+    let Some(name) = missed.first().filter(|_| !lookups.has_found.get()) else {
+        return Ok(());
+    };
+    let why = if bridge.knows(name) {
+        "its service was never running then"
+    } else {
+        "no node has that name"
+    };
+    let found = format!("it has looked for '{name}', but {why}");
+    Err(world.failure("each check sees a service", found))
 }
 
 /// Runs the checks after healing, and stops the services.

@@ -1,5 +1,6 @@
 //! Draws the faults that a deployment meets, with the simulator's generator.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serf_sim::scenario::model::{Cluster, FaultKind, Model};
@@ -24,7 +25,7 @@ pub fn all_faults(seed: u64, nodes: usize, duration: Duration) -> Trial {
 /// Like [`all_faults`], with only these kinds.
 ///
 /// # Panics
-/// Also panics if `kinds` is empty, or the cluster is too small for all of them.
+/// Also panics if `kinds` is empty, or the cluster's size rules out all of them.
 #[must_use]
 pub fn faults_of(kinds: &[FaultKind], seed: u64, nodes: usize, duration: Duration) -> Trial {
     let mut model = draw(kinds, seed, nodes, duration);
@@ -67,16 +68,18 @@ fn draw(kinds: &[FaultKind], seed: u64, nodes: usize, duration: Duration) -> Mod
         "there are {nodes} nodes, expected 1 to 100000"
     );
     assert!(
-        kinds.iter().any(|&kind| nodes >= fewest_nodes(kind)),
+        kinds.iter().any(|&kind| sizes(kind).contains(&nodes)),
         "none of the faults {kinds:?} can occur among {nodes} nodes"
     );
     Model::draw_for_service(seed, nodes, duration, kinds)
 }
 
-fn fewest_nodes(kind: FaultKind) -> usize {
+/// Returns the sizes of cluster in which a kind of fault is drawn.
+fn sizes(kind: FaultKind) -> RangeInclusive<usize> {
     match kind {
-        FaultKind::PartialPartition => 3,
-        FaultKind::Partition | FaultKind::SlowLink | FaultKind::NewMembers => 2,
-        _ => 1,
+        FaultKind::PartialPartition => 3..=Cluster::MOST,
+        FaultKind::Partition | FaultKind::SlowLink | FaultKind::NewMembers => 2..=Cluster::MOST,
+        FaultKind::ColdStart => 1..=FaultKind::MOST_COLD,
+        _ => 1..=Cluster::MOST,
     }
 }

@@ -22,9 +22,6 @@ const LONGEST: u64 = 40_000;
 /// The most nodes that one fault stops, starts or pauses.
 const MOST_NODES: usize = 50;
 
-/// The largest cluster that starts cold. The joins take quadratic time.
-const MOST_COLD: usize = 200;
-
 /// The purpose of this profile's random numbers.
 const PURPOSE: u64 = 100;
 
@@ -63,6 +60,9 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
+    /// The largest cluster that starts cold. The joins take quadratic time.
+    pub const MOST_COLD: usize = 200;
+
     /// All kinds.
     pub const ALL: &[Self] = &[
         Self::Partition,
@@ -98,8 +98,9 @@ impl Model {
         // TOML's integers are signed.
         model.seed = seed & i64::MAX as u64;
 
-        model.cluster.cold =
-            kinds.contains(&FaultKind::ColdStart) && nodes <= MOST_COLD && draw.one_in(4);
+        model.cluster.cold = kinds.contains(&FaultKind::ColdStart)
+            && nodes <= FaultKind::MOST_COLD
+            && draw.one_in(4);
         model.cluster.joined = Some(!model.cluster.cold);
         draw.nodes = nodes;
         if kinds.contains(&FaultKind::NewMembers) && nodes > 1 && draw.one_in(4) {

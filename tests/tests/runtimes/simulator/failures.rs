@@ -198,4 +198,12 @@ fn a_check_that_finds_no_service_fails_the_run() {
         &failure.unwrap_err().found,
         &["'node1', but no node has that name"],
     );
+
+    let down = stateless(async |_| Ok(())).every(SECOND, |cluster| {
+        cluster
+            .get("node-1")
+            .map_or(Ok(()), |_| Err("wrong".into()))
+    });
+    let failure = down.run(&scenario(3, "fault = [{ at = '1ms', crash.nodes = 1 }]"), 1);
+    assert_mentions(&failure.unwrap_err().found, &["never running"]);
 }
