@@ -88,7 +88,7 @@ impl fmt::Display for Failed {
             writeln!(f, "  {line}")?;
         }
         match (self.explained, self.faults.is_empty()) {
-            (true, true) => writeln!(f, "  no fault of the scenario touched its messages")?,
+            (true, true) => writeln!(f, "  no fault that the scenario lists touched its messages")?,
             (true, false) => writeln!(f, "  its messages were hindered")?,
             (false, false) => writeln!(f, "  the cause is not traced; the failure came")?,
             (false, true) => {}

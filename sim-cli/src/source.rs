@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use indicatif::HumanBytes;
 use serf_sim::scenario::model::Preset;
-use serf_sim::scenario::{Builtin, Cluster, Span, Trial};
+use serf_sim::scenario::{Builtin, Cluster, Nodes, Span, Trial};
 
 use crate::arguments::pair;
 use crate::ready::ReadyFault;
@@ -159,7 +159,13 @@ pub(crate) fn check_effective(
     if has_own_presets {
         model.config.preset = Some(Preset::Hashicorp);
     }
-    let overridden = model.config.overridden();
+    let mut overridden = model.config.overridden();
+    for variant in model.variants.iter().filter(|it| it.nodes == Nodes::All) {
+        let mut config = model.config.clone();
+        config.preset = variant.preset.or(variant.config.preset).or(config.preset);
+        config.detection_time = variant.detection_time.or(config.detection_time);
+        overridden.extend(config.overridden());
+    }
     for (key, value) in beside {
         let setting = overridden
             .iter()
@@ -168,6 +174,12 @@ pub(crate) fn check_effective(
             (_, Some((_, why))) => why,
             ("config.preset", _) if has_own_presets && value != "hashicorp" => {
                 "each member has a preset of its own"
+            }
+            _ if key
+                .strip_prefix("config.")
+                .is_some_and(|setting| model.is_replaced_by_variants(setting)) =>
+            {
+                "the variants replace it on every node"
             }
             ("seed", _) => "both sides run the same seed",
             ("cluster.nodes", _)

@@ -151,6 +151,14 @@ fn a_setting_that_takes_no_effect_labels_no_column() {
         ("config.preset=hashicorp", "config.detection_time=5s"),
         (THEIRS, "config.detection_time=5s"),
         (THEIRS, "config.preset=default"),
+        (
+            "variant.0={ nodes = 'all', config.probe_interval = '2s' }",
+            "config.probe_interval=3s",
+        ),
+        (
+            "variant.0={ nodes = 'all', preset = 'hashicorp' }",
+            "config.detection_time=5s",
+        ),
     ] {
         let (code, said, _) = ask("run", &["--set", set, "--beside", beside]);
         assert!(

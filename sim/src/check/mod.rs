@@ -53,10 +53,10 @@ pub use crate::world::{
 #[doc(hidden)]
 pub use crate::world::{NetworkChange as NetworkDeed, Operation as Deed};
 pub(crate) use account::{Account, Finding, Violation};
-pub(crate) use lasting::{Arrivals, Graph, Settles, WorkKind};
+pub(crate) use lasting::{Arrivals, Graph, Journey, Settles, WorkKind};
 pub use liveness::*;
-pub(crate) use phase::Phase;
 pub use phase::settling_time;
+pub(crate) use phase::{Phase, longest_suspicion};
 pub use safety::*;
 
 /// The description of a violation, if there is one.

@@ -35,9 +35,14 @@ pub fn settling_time(params: &Params, nodes: usize) -> Option<Duration> {
     let exchanges = 2 * (sync + reconnect);
     let mut detection = 30 * params.probe_interval;
     if params.tombstone_timeout.min(params.reconnect_timeout) < exchanges + detection {
-        detection = detection.max(super::liveness::lone_failure::timeout(params, nodes, 0));
+        detection = detection.max(longest_suspicion(params, nodes));
     }
     (!reconnect.is_zero()).then_some(exchanges + detection)
+}
+
+/// Returns the timeout of a suspicion that no peer confirms.
+pub(crate) fn longest_suspicion(params: &Params, nodes: usize) -> Duration {
+    super::liveness::lone_failure::timeout(params, nodes, 0)
 }
 
 /// Returns the time between a node's push/pulls, which grows with each doubling beyond 32 nodes.

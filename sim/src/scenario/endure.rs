@@ -14,7 +14,7 @@ use super::plan::Plan;
 use super::report::count;
 use super::shape::{Shape, pick};
 use super::{Report, Span};
-use crate::check::Settles;
+use crate::check::{Settles, longest_suspicion};
 use crate::rng::{Domain, below, generator};
 use crate::world::Truth;
 use crate::{Failure, Op, World};
@@ -24,6 +24,9 @@ const ROUNDS: u32 = 6;
 
 /// Lets the check take a sample before the work begins, and after it ends.
 const MARGIN: Duration = Duration::from_secs(2);
+
+/// The least `max_inbound_streams` with which the guarantee covers a network without UDP.
+const FEWEST_STREAMS: usize = 32;
 
 const FIRST_PROTOCOL_WITH_QUERIES: u8 = 4;
 
@@ -108,15 +111,19 @@ impl LastingFault {
         let usual = world
             .settling_time()
             .ok_or("push/pull or reconnects are off")?;
+        // A side must first notice the fault, and no peer may confirm its suspicions.
+        let settings = || nodes.iter().map(|&node| &world.hosts[node].params);
+        let suspicion = settings().map(|params| longest_suspicion(params, nodes.len()));
+        let usual = usual + suspicion.max().unwrap_or_default();
         let settling = model.expect.settles_within.map_or(usual, |time| time.0);
 
         let mut rng = generator(world.seed(), Domain::Scenario, 1);
-        let allows_detours = nodes.iter().all(|&node| {
-            let params = &world.hosts[node].params;
-            params.stream_ping && params.indirect_checks > 0
-        });
+        let allows_relays = settings().all(|params| params.indirect_checks > 0);
+        let allows_streams = settings()
+            .all(|params| params.stream_ping && params.max_inbound_streams >= FEWEST_STREAMS);
         let shape = match shape {
-            Shape::Any if allows_detours => Shape::draw(&mut rng),
+            Shape::Any if allows_relays && allows_streams => Shape::draw(&mut rng),
+            Shape::Any if allows_relays => Shape::draw_without_streams(&mut rng),
             Shape::Any => pick(Shape::SPLITS, &mut rng),
             shape => shape,
         };

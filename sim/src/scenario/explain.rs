@@ -44,9 +44,18 @@ impl Model {
         for (nth, fault) in self.faults.iter().enumerate() {
             let extent = Extent::of(fault, &self.network, report);
             // What happened after the failure has not caused it.
-            let mut steps = chain.steps.iter().filter(|step| step.at <= failed_at);
-            if steps.any(|step| extent.touches(step, symptom)) {
-                chain.faults.push(nth);
+            for step in chain.steps.iter_mut().filter(|step| step.at <= failed_at) {
+                if extent.touches(step, symptom) {
+                    step.faults_at.push(fault.at.0.as_secs_f64());
+                    step.faults_at.dedup();
+                    chain.faults.push(nth);
+                }
+            }
+        }
+        chain.faults.dedup();
+        if chain.faults.len() == 1 {
+            for step in &mut chain.steps {
+                step.faults_at.clear();
             }
         }
         if let Symptom::Event { node, .. } | Symptom::Response { node, .. } = symptom {

@@ -48,7 +48,11 @@ impl Model {
                 return Err(world.failure("there are figures for each limit", found));
             };
             if !worst.is_within {
-                return Err(world.failure(&requirement, worst.found));
+                world.set_symptom(worst.culprit.and_then(|culprit| culprit.symptom));
+                return Err(Failure {
+                    at: worst.culprit.map_or(world.now(), |culprit| culprit.at),
+                    ..world.failure(&requirement, worst.found)
+                });
             }
         }
         Ok(())

@@ -80,6 +80,13 @@ impl Shape {
         pick(&[Self::SPLITS, Self::PARTIAL].concat(), rng)
     }
 
+    /// Draws a shape in which no two nodes depend on a stream.
+    pub(super) fn draw_without_streams(rng: &mut ChaCha8Rng) -> Self {
+        let mut shapes = [Self::SPLITS, Self::PARTIAL].concat();
+        shapes.retain(|shape| !matches!(shape, Self::NoUdp | Self::Mixed));
+        pick(&shapes, rng)
+    }
+
     /// Returns the faults that make up the shape, without times. There is at least one.
     ///
     /// Each zone is a range of `nodes`, and a minority comes first.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serf_core::{Config, Params};
 
-use super::model::{Cluster, Settings};
+use super::model::{Cluster, Model, Settings};
 use super::preset::Preset;
 use super::settings::Profile;
 use super::{Invalid, Nodes, Span};
@@ -89,6 +89,17 @@ impl Variant {
         Params::new(config)
     }
 
+    /// Returns `true` if it has its own value for a setting.
+    fn replaces(&self, setting: &str) -> bool {
+        let own = Settings {
+            preset: self.preset.or(self.config.preset),
+            detection_time: self.detection_time.or(self.config.detection_time),
+            ..self.config.clone()
+        };
+        toml::Table::try_from(own)
+            .is_ok_and(|keys| setting != "profile" && keys.contains_key(setting))
+    }
+
     /// Configures a world whose nodes have not started.
     pub(super) fn apply(
         &self,
@@ -107,5 +118,20 @@ impl Variant {
             world.hosts[node].predates_batches |= self.without_batches;
         }
         Ok(())
+    }
+}
+
+impl Model {
+    /// Returns `true` if the variants leave no node that follows this setting of `[config]`.
+    #[must_use]
+    pub fn is_replaced_by_variants(&self, setting: &str) -> bool {
+        let count = self.cluster.nodes;
+        let mut follows = vec![true; count];
+        for variant in self.variants.iter().filter(|it| it.replaces(setting)) {
+            for node in variant.nodes.fixed(count).unwrap_or_default() {
+                follows[node] = false;
+            }
+        }
+        !follows.contains(&true)
     }
 }

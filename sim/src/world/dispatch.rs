@@ -46,6 +46,8 @@ impl World {
             {
                 let from = *from as usize;
                 self.observe(*to as usize, What::Arrived { from, bytes });
+            } else {
+                self.observe(self.len(), What::Due);
             }
             self.dispatch(occurrence);
         }

@@ -178,6 +178,9 @@ pub enum What<'a> {
         /// The destination.
         to: SocketAddr,
     },
+    /// Time has advanced to something other than a datagram, which has yet to take effect. The observation's node
+    /// index is out of range.
+    Due,
 }
 
 /// A command or fault applied to a node.
@@ -251,7 +254,7 @@ impl What<'_> {
             Self::Streamed { .. } => Wants::STREAMS,
             Self::Asked { .. } | Self::Addressed { .. } | Self::Answered { .. } => Wants::QUERIES,
             Self::Datagram { .. } => Wants::DATAGRAMS,
-            Self::Arrived { .. } | Self::Dialled { .. } => Wants::TRANSIT,
+            Self::Arrived { .. } | Self::Dialled { .. } | Self::Due => Wants::TRANSIT,
             Self::Waits { .. } => Wants::WAITS,
             Self::Done(_) | Self::Network(_) => Wants::OPERATIONS,
         }
@@ -291,7 +294,7 @@ impl Wants {
     pub const QUERIES: Self = Self(64);
     /// [`What::Streamed`].
     pub const STREAMS: Self = Self(128);
-    /// [`What::Arrived`] and [`What::Dialled`].
+    /// [`What::Arrived`], [`What::Dialled`] and [`What::Due`].
     pub const TRANSIT: Self = Self(1024);
     /// Everything but [`TRANSIT`](Self::TRANSIT).
     pub const ALL: Self = Self(((1 << Self::KINDS) - 1) & !Self::TRANSIT.0);

@@ -90,3 +90,34 @@ fn a_network_fault_is_named_only_if_it_harmed_a_message() {
     }
     assert_eq!(named("link = { side = 0, latency = '20ms' }"), [0]);
 }
+
+#[test]
+fn a_limit_on_a_side_fails_at_its_first_late_event_and_shows_it() {
+    let (chain, text) = explained(
+        6,
+        "fault = [{ at = '10s', for = '20s', link = { side = 5, loss = 0.5 } }]
+         work = [{ from = '15s', until = '25s', every = '1s', event.nodes = 0 }]
+         expect.sides = [{ events_within = '15ms' }]",
+    );
+    assert!(text.contains("event, dropped: packet loss"), "{text}");
+    let overdue = chain.steps.iter().find(|step| step.what == "is overdue");
+    assert!(overdue.is_some_and(|step| step.at < 26.0), "{text}");
+    assert_eq!(chain.faults, [0], "{text}");
+}
+
+#[test]
+fn a_step_says_which_of_several_faults_dropped_it() {
+    let (chain, text) = explained(
+        2,
+        "fault = [
+             { at = '19900ms', for = '110ms', link = { side = 1, loss = 1 } },
+             { at = '20011ms', for = '300ms', link = { side = 1, loss = 1 } },
+         ]
+         work = [{ from = '20s', until = '21s', every = '5s', event.nodes = 0 }]
+         expect.delivered_to_all_within = '200ms'",
+    );
+    assert_eq!(chain.faults, [0, 1], "{text}");
+    for at in ["19.900", "20.011"] {
+        assert!(text.contains(&format!("(the fault at {at} s)")), "{text}");
+    }
+}

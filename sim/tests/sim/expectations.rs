@@ -86,6 +86,16 @@ fn the_deadlines_of_events_queries_and_writes_can_fail() {
 }
 
 #[test]
+fn a_write_that_waits_for_a_busy_host_can_be_late() {
+    let keys = "
+        lasts = '30s'
+        cluster = { nodes = 2, joined = true }
+        hosts.per_input = '30ms'
+        work = [{ from = '20s', until = '21s', every = '5s', state = { nodes = 0, size = 8 } }]";
+    missed(keys, "state_visible_within", ["'1s'", "'25ms'"]);
+}
+
+#[test]
 fn caught_up_within_can_fail() {
     let keys = "
         network.latency = '50ms'

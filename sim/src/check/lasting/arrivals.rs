@@ -8,7 +8,7 @@ use serf_core::{Answer, CommandId, Event, Instant, LamportTime, Name, QueryKey, 
 use super::writes::{Owner, Write, Writes};
 use crate::check::{Observation, What};
 use crate::node_set::NodeSet;
-use crate::world::World;
+use crate::world::{Symptom, World};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WorkKind {
@@ -34,6 +34,9 @@ pub(crate) struct Journey {
     pub(crate) reached: usize,
     /// The longest time for which any receiver that is no longer waiting has waited.
     pub(crate) longest: Duration,
+    /// That receiver.
+    slowest: Option<usize>,
+    key: Key,
     write: Option<Write>,
 }
 
@@ -51,7 +54,29 @@ impl Journey {
 
     fn release(&mut self, node: usize, at: Instant) {
         self.waiting.remove(node);
-        self.longest = self.longest.max(at.since(self.sent));
+        if at.since(self.sent) >= self.longest {
+            self.longest = at.since(self.sent);
+            self.slowest = Some(node);
+        }
+    }
+
+    /// Returns what a chain of messages can follow to the receiver that had to wait longest.
+    pub(crate) fn symptom(&self) -> Option<Symptom> {
+        let node = self.waiting.iter().next().or(self.slowest)?;
+        match self.key {
+            Key::Event(ltime, ..) => Some(Symptom::Event {
+                sender: self.sender,
+                at: self.sent,
+                ltime,
+                node,
+            }),
+            Key::Query(query) | Key::Response(query) => Some(Symptom::Response {
+                requester: self.sender,
+                query,
+                node,
+            }),
+            Key::Write(_) | Key::Message(..) => None,
+        }
     }
 }
 
@@ -147,6 +172,8 @@ impl Arrivals {
             waiting,
             reached: 0,
             longest: Duration::ZERO,
+            slowest: None,
+            key: key.clone(),
             write,
         };
         if journey.is_open() {

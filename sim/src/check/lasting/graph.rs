@@ -10,9 +10,9 @@ const COMMON_SHARE: usize = 10;
 pub(crate) enum Relation {
     /// They are neighbours, or a tenth of the members are neighbours of both.
     Close,
-    /// They have a path, but only a long one or through few members.
+    /// Each has a path to the other, but only a long one, a one-way one or one through few members.
     Remote,
-    /// They have no path, or one of them is down.
+    /// One of them has no path to the other, or is down.
     Separated,
 }
 
@@ -52,10 +52,14 @@ impl Graph {
         };
         let neighbours = all().map(|one| all().map(|other| are_neighbours(one, other)).collect());
         let neighbours: Vec<Vec<bool>> = neighbours.collect();
+        let can_tell = |from: usize, to: usize| {
+            are_together(from, to) && world.network.can_tell(firsts[from], firsts[to])
+        };
+        let reached = Vec::from_iter(all().map(|one| reached_from(one, firsts.len(), can_tell)));
         let relations = all().map(|one| {
             let cluster = all().filter(|&other| are_together(one, other));
             let members = cluster.map(|class| sizes[class]).sum();
-            relations_of(one, &neighbours, &sizes, members)
+            relations_of(one, &neighbours, &reached, &sizes, members)
         });
         let relations = relations.collect();
         Self {
@@ -101,29 +105,39 @@ impl Graph {
     }
 }
 
-/// Returns the relation of a class to each class, in a cluster of `members` nodes.
-fn relations_of(
-    one: usize,
-    neighbours: &[Vec<bool>],
-    sizes: &[usize],
-    members: usize,
-) -> Vec<Relation> {
-    let all = || 0..sizes.len();
-    let mut is_reached = vec![false; sizes.len()];
-    let mut frontier = vec![one];
+/// Returns for each class whether anything can get there from `start`.
+fn reached_from(
+    start: usize,
+    classes: usize,
+    can_tell: impl Fn(usize, usize) -> bool,
+) -> Vec<bool> {
+    let mut is_reached = vec![false; classes];
+    let mut frontier = vec![start];
     while let Some(class) = frontier.pop() {
-        for next in all().filter(|&next| neighbours[class][next]) {
+        for next in (0..classes).filter(|&next| can_tell(class, next)) {
             if !std::mem::replace(&mut is_reached[next], true) {
                 frontier.push(next);
             }
         }
     }
+    is_reached
+}
+
+/// Returns the relation of a class to each class, in a cluster of `members` nodes.
+fn relations_of(
+    one: usize,
+    neighbours: &[Vec<bool>],
+    reached: &[Vec<bool>],
+    sizes: &[usize],
+    members: usize,
+) -> Vec<Relation> {
+    let all = || 0..sizes.len();
     let common = |other: usize| -> usize {
         let shared = all().filter(|&class| neighbours[one][class] && neighbours[other][class]);
         shared.map(|class| sizes[class]).sum()
     };
     let relation = |other: usize| {
-        if !is_reached[other] {
+        if !reached[one][other] || !reached[other][one] {
             Relation::Separated
         } else if neighbours[one][other] || common(other) * COMMON_SHARE >= members {
             Relation::Close
@@ -157,6 +171,14 @@ mod tests {
             (vec![halves()], Separated),
             (vec![one_way()], Separated),
             (vec![no_udp()], Close),
+            (
+                vec![
+                    Cut::one_way(0..5, 10..20),
+                    Cut::one_way(10..20, 5..10),
+                    Cut::one_way(5..10, 0..5),
+                ],
+                Remote,
+            ),
             (vec![no_udp(), one_way().only(Traffic::Streams)], Separated),
             (vec![Cut::between(0..9, 11..20)], Close),
             (vec![Cut::between(0..10, 11..20)], Remote),

@@ -9,6 +9,6 @@ mod graph;
 mod settles;
 mod writes;
 
-pub(crate) use arrivals::{Arrivals, WorkKind};
+pub(crate) use arrivals::{Arrivals, Journey, WorkKind};
 pub(crate) use graph::Graph;
 pub(crate) use settles::Settles;

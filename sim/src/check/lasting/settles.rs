@@ -8,7 +8,7 @@ use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Side};
 use super::arrivals::{Arrivals, Journey, WorkKind};
 use super::graph::{Graph, Relation};
 use crate::check::{Check, Observation, Tally, Verdict, What};
-use crate::world::World;
+use crate::world::{Symptom, World};
 
 /// The probe intervals within which work must arrive.
 const WORK_PROBES: u32 = 10;
@@ -81,6 +81,9 @@ impl Settles {
             && (!journey.is_open() || journey.sent + deadline < world.now())
         {
             if journey.is_open() || journey.longest > deadline {
+                if let Some(symptom) = journey.symptom() {
+                    world.note_symptom(symptom);
+                }
                 return Err(describe_late(journey, deadline));
             }
             self.position += 1;
@@ -130,12 +133,20 @@ fn judge_views(world: &World, graph: &Graph) -> Verdict {
     Ok(())
 }
 
-fn judge_change(observer: usize, change: &MemberEvent, graph: &Graph) -> Verdict {
+fn judge_change(seen: &Observation<'_>, change: &MemberEvent, graph: &Graph) -> Verdict {
+    let observer = seen.node;
     let status = match change.kind {
         MemberEventKind::Join => "alive",
         MemberEventKind::Failed if !graph.is_alone(observer) => "failed",
         _ => return Ok(()),
     };
+    if let (MemberEventKind::Failed, Some(member)) = (change.kind, seen.index_of(&change.member)) {
+        seen.world.note_symptom(Symptom::FalseFailure {
+            observer,
+            at: seen.at,
+            member,
+        });
+    }
     let name = change.member.name();
     bail!("views still change: node {observer} marks {name} as {status}")
 }
@@ -170,7 +181,7 @@ impl Check for Settles {
         };
         let world = seen.world;
         let is_change = match seen.what {
-            What::Event(Event::Member(change)) => return judge_change(seen.node, change, graph),
+            What::Event(Event::Member(change)) => return judge_change(seen, change, graph),
             What::Network(_) | What::Started { .. } => true,
             What::Done(_) => world.hosts[seen.node].disturbed == seen.at,
             _ => false,

@@ -10,8 +10,8 @@ use crate::world::World;
 
 /// Checks that each key-value write, or a later one of the same key, is visible within a deadline.
 ///
-/// A write is judged when a datagram arrives, or another input has been handled, after its deadline, at every node that uses the
-/// native wire format and has been running since the write. It is skipped if its writer has stopped.
+/// A write is judged before anything happens after its deadline, at every node that uses the native wire format
+/// and has been running since the write. It is skipped if its writer has stopped.
 /// Network faults are no excuse. `expect.state_visible_within` enables this check.
 #[derive(Debug, Clone)]
 pub struct Freshness {
@@ -114,8 +114,8 @@ impl Check for Freshness {
                     });
                 }
             }
-            // A datagram that arrives after the deadline must not count.
-            What::Waits { .. } | What::Arrived { .. } => {
+            // An input that arrives after the deadline must not count.
+            What::Waits { .. } | What::Arrived { .. } | What::Due => {
                 while let Some(at) = self.pending.front().map(|it| it.at)
                     && seen.at.since(at) > self.deadline
                 {

@@ -59,6 +59,9 @@ pub struct Step {
     pub(crate) arrived: Option<f64>,
     pub(crate) is_stream: bool,
     pub(crate) obstacle: Option<Obstacle>,
+    /// When the faults began that hindered it, since the start of the scenario. It is empty unless the chain has
+    /// several.
+    pub(crate) faults_at: Vec<f64>,
     /// How many more such messages met the same obstacle, and when the last was sent.
     repeats: Option<(usize, f64)>,
 }
@@ -82,12 +85,16 @@ impl Step {
     /// Describes what became of a message.
     #[must_use]
     pub fn fate(&self) -> String {
-        let fate = match (self.obstacle, self.arrived) {
+        let mut fate = match (self.obstacle, self.arrived) {
             (Some(obstacle), _) if self.is_lost => format!("dropped: {obstacle}"),
             (Some(obstacle), _) => format!("delayed: {obstacle}"),
             (None, Some(at)) => format!("arrives after {:.1} ms", (at - self.at) * 1e3),
             (None, None) => "sent".to_owned(),
         };
+        if !self.faults_at.is_empty() {
+            let times = Vec::from_iter(self.faults_at.iter().map(|at| format!("{at:.3} s")));
+            fate += &format!(" (the fault at {})", times.join(" or "));
+        }
         match self.repeats {
             Some((count, until)) => format!("{fate}; {count} more until {until:.3} s"),
             None => fate,
@@ -98,6 +105,7 @@ impl Step {
         let key = |step: &Self| (step.node, step.to, step.obstacle, step.is_lost);
         self.is_hindered()
             && key(self) == key(other)
+            && self.faults_at == other.faults_at
             && self.what.trim_end_matches(AGAIN) == other.what.trim_end_matches(AGAIN)
     }
 }

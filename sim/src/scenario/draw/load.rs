@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{Draw, add, has_checksums, repeated};
 use crate::scenario::model::{Model, Work};
+use crate::scenario::shape::Shape;
 use crate::scenario::workload::{Message, Writes};
 use crate::scenario::{Affected, Event, Nodes, Profile, Query, Span, effect};
 
@@ -50,6 +51,7 @@ impl Model {
         scenario.cluster.region_tags = scenario.network.regions.is_some() && !draw.one_in(3);
         scenario.expect.audit = true;
         scenario.expect.recovers = true;
+        scenario.expect.endures = Some(Shape::Any);
         scenario.expect.lenient = true;
         scenario.deployment = operations.deployment();
         scale.detection_time(&mut scenario);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serf_core::{Node, Status};
+use serf_core::{Config, Node, Status};
 
 use super::{FreshWork, PAUSE, Step, wait};
 use crate::{Cut, CutId, Latency, Link, Traffic, World};
@@ -60,14 +60,23 @@ impl FreshWork<'_> {
                 ..Link::lan()
             },
         );
+        let written = |world: &World| {
+            let running = world.node(node);
+            running.map_or(0, |node| node.counters().stream_bytes_sent)
+        };
+        let written_before = written(self.world);
         let join = self.submit(node, |it| it.join(node, &[peer]))?;
         let freezes_after = self.pick(&[SLOW_LINK / 2, SLOW_LINK * 3 / 2]);
         self.world.run_for(freezes_after)?;
         self.world.pause(peer);
         self.outcome(join)?;
         self.world.resume(peer);
-        // Connecting, sending and receiving each have the full timeout.
-        let on_time = self.world.now().since(began) <= 3 * self.world.params.stream_timeout;
+        // Connecting, sending and receiving each have the full timeout. A sender cannot tell a frozen peer from a
+        // slow link, on which its bytes would still be on their way.
+        let bytes = written(self.world) - written_before;
+        let sending = Duration::from_secs(bytes.div_ceil(Config::MIN_STREAM_RATE.into()));
+        let on_time =
+            self.world.now().since(began) <= 3 * self.world.params.stream_timeout + sending;
         self.require("a stream to a frozen peer times out", on_time)
     }
 

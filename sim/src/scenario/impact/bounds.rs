@@ -2,8 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::culprit::{Culprit, Subject};
 use super::{Figures, Impact, Period, Side};
 use crate::World;
+use crate::check::WorkKind;
 use crate::scenario::model::{Fault, Model};
 use crate::scenario::{Invalid, Nodes, Share, Span, is_default};
 
@@ -42,6 +44,7 @@ pub(in crate::scenario) struct Bound<'a> {
     /// What it requires of a side.
     what: String,
     limit: Limit,
+    subject: Subject,
     /// Reads the figure, given the quantile for latencies.
     figure: fn(&Figures, f64) -> Option<f64>,
 }
@@ -59,35 +62,42 @@ enum Limit {
 pub(in crate::scenario) struct Worst {
     pub(in crate::scenario) is_within: bool,
     pub(in crate::scenario) found: String,
+    pub(in crate::scenario) culprit: Option<Culprit>,
 }
 
 impl SideBounds {
     pub(in crate::scenario) fn bounds(&self) -> Vec<Bound<'_>> {
         let mut bounds = Vec::new();
-        let mut add =
-            |what: &str, limit: Option<Limit>, figure: fn(&Figures, f64) -> Option<f64>| {
-                bounds.extend(limit.map(|limit| Bound {
-                    entry: self,
-                    what: format!("{what} {}", limit.describe()),
-                    limit,
-                    figure,
-                }));
-            };
+        let mut add = |what: &str,
+                       subject,
+                       limit: Option<Limit>,
+                       figure: fn(&Figures, f64) -> Option<f64>| {
+            bounds.extend(limit.map(|limit| Bound {
+                entry: self,
+                what: format!("{what} {}", limit.describe()),
+                limit,
+                subject,
+                figure,
+            }));
+        };
         let part = self
             .quantile
             .map_or(String::new(), |share| format!("{} of ", percent(share.0)));
         add(
             "flaps per node and minute are",
+            Subject::FalseFailures,
             self.flaps.map(Limit::MostCount),
             |side, _| Some(side.flaps),
         );
         add(
             "failures of reachable members per node are",
+            Subject::FalseFailures,
             self.failures.map(Limit::MostCount),
             |side, _| Some(side.failures),
         );
         add(
             "the partition is noticed",
+            Subject::Other,
             self.noticed_within.map(Limit::MostTimeToNotice),
             |side, _| {
                 side.noticed
@@ -96,26 +106,31 @@ impl SideBounds {
         );
         add(
             "queries reach",
+            Subject::Work(WorkKind::Query),
             self.asked.map(Limit::LeastShare),
             |side, _| side.asked,
         );
         add(
             "responses come from",
+            Subject::Work(WorkKind::Response),
             self.replied.map(Limit::LeastShare),
             |side, _| side.replied,
         );
         add(
             &format!("{part}events arrive"),
+            Subject::Work(WorkKind::Event),
             self.events_within.map(Limit::MostTime),
             |side, share| side.events.quantile(share),
         );
         add(
             &format!("{part}writes arrive"),
+            Subject::Work(WorkKind::Write),
             self.writes_within.map(Limit::MostTime),
             |side, share| side.writes.quantile(share),
         );
         add(
             &format!("{part}messages are acknowledged"),
+            Subject::Work(WorkKind::Message),
             self.messages_within.map(Limit::MostTime),
             |side, share| side.messages.quantile(share),
         );
@@ -197,7 +212,7 @@ impl Bound<'_> {
         };
         let sides = Impact::sides_among(world, &is_selected);
         let quantile = quantile.map_or(1.0, |share| share.0);
-        let (value, Side { side, fault_at, .. }) = sides
+        let (value, worst) = sides
             .iter()
             .filter(|side| side.when == *when && self.is_decided_by(&side.figures))
             .filter_map(|side| Some(((self.figure)(&side.figures, quantile)?, side)))
@@ -207,9 +222,15 @@ impl Bound<'_> {
                     .total_cmp(&self.limit.excess(other.0))
             })?;
         let shown = self.limit.format(value);
+        let Side { side, fault_at, .. } = worst;
+        let deadline = match self.limit {
+            Limit::MostTime(most) | Limit::MostTimeToNotice(most) => Some(most.0),
+            Limit::MostCount(_) | Limit::LeastShare(_) => None,
+        };
         Some(Worst {
             is_within: self.limit.excess(value) <= 0.0,
             found: format!("{shown} at worst, for {side} {when} the fault at {fault_at} s"),
+            culprit: Impact::culprit(world, worst, &is_selected, self.subject, deadline),
         })
     }
 }

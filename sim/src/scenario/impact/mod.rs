@@ -7,6 +7,7 @@
 //! - `worst`: the statistics of a whole run
 
 mod bounds;
+mod culprit;
 mod episode;
 mod figures;
 mod recorder;

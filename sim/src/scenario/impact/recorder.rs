@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use serf_core::{Event, Instant, MemberEvent, MemberEventKind};
 
+use super::culprit::{Culprit, Subject};
 use super::episode::Episode;
 use super::figures::{Figures, Latencies, Period, Side, share};
 use crate::check::{
-    Arrivals, Check, Graph, Observation, Operation, Tally, What, WorkKind, describe,
+    Arrivals, Check, Graph, Journey, Observation, Operation, Tally, What, WorkKind, describe,
 };
 use crate::rows::{Rows, grown};
 use crate::scenario::model::Model;
-use crate::world::World;
+use crate::world::{Symptom, World};
 
 /// Measures the impact of network faults on each side. It never fails.
 ///
@@ -38,6 +39,8 @@ pub struct Impact {
 struct Seen {
     flaps: usize,
     failures: usize,
+    /// The time and the member of the first of those.
+    first_failure: Option<(Instant, usize)>,
     /// The state at the end of the last split.
     unreachable: Unreachable,
     /// When it last marked a member without a path as failed.
@@ -140,13 +143,7 @@ impl Impact {
         );
         let last_noticed = seen().map(|seen| seen.last_noticed).fold(from, Ord::max);
 
-        let journeys = |kind| {
-            self.arrivals.journeys.iter().filter(move |journey| {
-                journey.kind == kind
-                    && self.interval(journey.sent) == interval
-                    && nodes.binary_search(&journey.sender).is_ok()
-            })
-        };
+        let journeys = |kind| self.journeys(kind, interval, nodes);
         let reach = |kind| {
             let reached = journeys(kind).map(|journey| journey.reached).sum();
             let waiting: usize = journeys(kind).map(|journey| journey.waiting.len()).sum();
@@ -174,6 +171,57 @@ impl Impact {
             writes: latencies(WorkKind::Write),
             messages: latencies(WorkKind::Message),
         })
+    }
+
+    /// Returns the work that sorted `nodes` have sent in an interval.
+    fn journeys(
+        &self,
+        kind: WorkKind,
+        interval: usize,
+        nodes: &[usize],
+    ) -> impl Iterator<Item = &Journey> {
+        self.arrivals.journeys.iter().filter(move |journey| {
+            journey.kind == kind
+                && self.interval(journey.sent) == interval
+                && nodes.binary_search(&journey.sender).is_ok()
+        })
+    }
+
+    /// Returns the first case that has made a figure of a side bad. Only its selected nodes count.
+    pub(super) fn culprit(
+        world: &World,
+        side: &Side,
+        is_selected: &dyn Fn(usize) -> bool,
+        subject: Subject,
+        deadline: Option<Duration>,
+    ) -> Option<Culprit> {
+        let impact = world.find_check::<Self>()?;
+        let mut episodes = impact.episodes.iter().enumerate();
+        let (nth, episode) = episodes.find(|(_, it)| it.from.as_secs_f64() == side.fault_at)?;
+        let (_, nodes) = episode.sides.iter().find(|(name, _)| *name == side.side)?;
+        let nodes = Vec::from_iter(nodes.iter().copied().filter(|&node| is_selected(node)));
+        let interval = 2 * nth + side.when as usize;
+        match subject {
+            Subject::Work(kind) => {
+                let journeys = impact.journeys(kind, interval, &nodes);
+                Culprit::among(journeys, deadline, world.now())
+            }
+            Subject::FalseFailures => {
+                let seen = impact.seen.get(interval)?;
+                let first_of = |&node: &usize| Some((seen.get(node)?.first_failure?, node));
+                let ((at, member), observer) = nodes.iter().filter_map(first_of).min()?;
+                let symptom = Some(Symptom::FalseFailure {
+                    observer,
+                    at,
+                    member,
+                });
+                Some(Culprit { at, symptom })
+            }
+            Subject::Other => deadline.map(|most| Culprit {
+                at: world.now().min(impact.start + episode.from + most),
+                symptom: None,
+            }),
+        }
     }
 
     fn interval(&self, at: Instant) -> usize {
@@ -205,6 +253,7 @@ impl Impact {
                 self.failed.replace(seen.node, member, stamp);
                 if graph.has_path(seen.node, member) {
                     own.failures += 1;
+                    own.first_failure.get_or_insert((seen.at, member));
                 } else {
                     own.last_noticed = seen.at.since(self.start);
                 }
