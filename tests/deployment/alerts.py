@@ -110,6 +110,8 @@ def healthy(cluster):
     for agent in (second, third):
         first.wait_for_status(agent, "alive")
     wait_for("the second is ready", lambda: second.get("/readyz")[0] == 200)
+    # Without its `for` clause, a rule would fire before the first check has passed.
+    wait_for("the service is up", lambda: '"web"' in second.get("/v1/services?state=up")[1])
     cluster.scrape(first)
     cluster.scrape(second)
     wait_for("a scrape", lambda: query('serf_service_instances_up{job="serf-healthy",service="batch"} == 1'))
