@@ -74,7 +74,12 @@ impl Bridge {
             return self.take_notices(world);
         }
         let mut process = world.process(node);
-        let deadline = process.node().and_then(|running| hosted.settle(running));
+        let timer = process.node().and_then(|running| hosted.settle(running));
+        let commit = instance.disk.as_mut().and_then(|disk| {
+            disk.sync(&mut process);
+            disk.deadline(process.now())
+        });
+        let deadline = timer.into_iter().chain(commit).min();
         let deadline = deadline.map(|local| process.world_time(local));
         process.watch(hosted.needs_every_turn());
         record_turn(node, deadline, world);

@@ -159,6 +159,39 @@ fn exactly_what_has_reached_the_disk_survives() {
     assert!(survivors(lost_disk).is_empty());
 }
 
+/// Returns in how many of ten seeds a key survives a power loss that comes `millis` after it was saved.
+fn survivals(millis: u32, flushes: bool) -> usize {
+    let faults = "fault = [{ at = '10300ms', for = '5s', power_off.nodes = 0 }]";
+    let scenario = scenario(1, &format!("deployment.snapshots = 'all'\n{faults}"));
+    let count = Rc::new(RefCell::new(0));
+    for seed in 0..10 {
+        let count = Rc::clone(&count);
+        let service = stateless(async move |node| {
+            if seconds(node) > 0 {
+                let has_key = node.states().await?.newest("key").is_some();
+                *count.borrow_mut() += usize::from(has_key);
+                return Ok(());
+            }
+            node.sleep((10_300 - millis) * SECOND / 1000).await?;
+            node.set_state("key", "7").await?;
+            let store = node.save_state().await?.ok_or("no store")?;
+            if flushes {
+                store.flush().await?;
+            }
+            Ok(())
+        });
+        service.run(&scenario, seed).unwrap();
+    }
+    count.take()
+}
+
+#[test]
+fn a_saved_key_is_safe_only_after_a_flush_or_the_stores_delay() {
+    assert_eq!(survivals(1, true), 10);
+    assert_eq!(survivals(101, false), 10);
+    assert!(survivals(1, false) < 10);
+}
+
 #[test]
 fn a_joined_cluster_introduces_each_peer_once_whenever_the_service_joins() {
     // The seconds before it subscribes, and from then until it joins.
