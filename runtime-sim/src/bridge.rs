@@ -14,7 +14,7 @@ use std::future::ready;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::Wake as _;
 use std::time::Duration;
 
@@ -254,6 +254,14 @@ impl Bridge {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .contains_key(name)
+    }
+
+    /// Returns the clocks of each process, by node index. They exist as long as the process or one of its handles.
+    pub(crate) fn clocks(&self) -> BTreeMap<usize, Weak<HostClocks>> {
+        self.instances
+            .iter()
+            .map(|(&node, instance)| (node, Arc::downgrade(&instance.clocks)))
+            .collect()
     }
 
     /// Returns the services of the nodes that are running or paused, by node index.

@@ -21,6 +21,9 @@ const CHECK_LIMIT: Duration = Duration::from_secs(600);
 /// The interval at which the end of that check is noticed.
 const CHECK_POLL: Duration = Duration::from_millis(10);
 
+/// What a [`Sweep`](crate::Sweep) expects beyond a single run, in which a valid test can show the same signs.
+pub(crate) const CONCLUSIVE: &str = "a sweep's runs are conclusive";
+
 pub(crate) type Configure = Box<dyn FnOnce(&mut World)>;
 pub(crate) type FinalCheck<S> = Box<dyn FnOnce(Cluster<S>) -> LocalFuture>;
 
@@ -47,21 +50,6 @@ impl<S> Invariant<S> {
     }
 }
 
-/// Fails if a check has looked for services and never found one, as with a misspelt name.
-fn check_lookups(lookups: &Lookups, bridge: &Bridge, world: &World) -> Result<(), Failure> {
-    let missed = lookups.missed.borrow();
-    let Some(name) = missed.first().filter(|_| !lookups.has_found.get()) else {
-        return Ok(());
-    };
-    let why = if bridge.knows(name) {
-        "its service was never running then"
-    } else {
-        "no node has that name"
-    };
-    let found = format!("it has looked for '{name}', but {why}");
-    Err(world.failure("each check sees a service", found))
-}
-
 /// Runs the checks after healing, and stops the services.
 pub(crate) fn conclude<S: 'static>(
     test: &RefCell<Test<S>>,
@@ -79,14 +67,12 @@ pub(crate) fn conclude<S: 'static>(
         let settling = params.and_then(|it| settling_time(&it, world.len()));
         world.run_until_converged(settling.unwrap_or(CHECK_LIMIT))?;
         let services = test.borrow_mut().bridge.services(world);
-        if services.is_empty() {
-            return Err(world.failure(EXPECTED, "no service is running".to_owned()));
-        }
+        let is_empty = services.is_empty();
         if let Some(late) = services.iter().find(|it| it.state.get().is_none()) {
             let found = format!("the service of {} has not started", late.handle.name());
             return Err(world.failure(EXPECTED, found));
         }
-        let lookups = Rc::default();
+        let lookups = Rc::<Lookups>::default();
         let future = check(Cluster::new(services, Rc::clone(&lookups), world));
         let task = test
             .borrow_mut()
@@ -102,12 +88,16 @@ pub(crate) fn conclude<S: 'static>(
             }
             world.run_for(CHECK_POLL)?;
         }
-        check_lookups(&lookups, &test.borrow().bridge, world)?;
+        // A check that reads only the test's own records needs no service.
+        if is_empty && lookups.has_looked.get() {
+            return Err(world.failure(EXPECTED, "no service is running".to_owned()));
+        }
+        test.borrow().check_lookups(&lookups, world)?;
     }
     world.run_for(Duration::ZERO)?;
     let mut test = test.borrow_mut();
     for invariant in &test.invariants {
-        check_lookups(&invariant.lookups, &test.bridge, world)?;
+        test.check_lookups(&invariant.lookups, world)?;
     }
     let has_idle_invariant = test.invariants.iter().any(|it| !it.has_seen_service);
     // The checks may hold handles or channels that a task waits for.
@@ -127,9 +117,33 @@ pub(crate) struct Test<S> {
     pub(crate) bridge: Bridge,
     pub(crate) configure: Vec<Configure>,
     pub(crate) invariants: Vec<Invariant<S>>,
+    /// Whether it must be [conclusive](CONCLUSIVE).
+    pub(crate) is_strict: bool,
 }
 
 impl<S: 'static> Test<S> {
+    /// Judges a check that has looked for services by name, and never found one.
+    fn check_lookups(&self, lookups: &Lookups, world: &World) -> Result<(), Failure> {
+        let missed = lookups.missed.borrow();
+        let Some(first) = missed.first().filter(|_| !lookups.has_found.get()) else {
+            return Ok(());
+        };
+        match missed.iter().find(|name| self.bridge.knows(name)) {
+            None => {
+                let found = format!("it has looked for '{first}', but no node has that name");
+                Err(world.failure("each check sees a service", found))
+            }
+            Some(name) if self.is_strict => {
+                let found = format!(
+                    "a check has looked for '{name}', but its service was never running then; to \
+                     assert that a node is absent, use `Cluster::iter`"
+                );
+                Err(world.failure(CONCLUSIVE, found))
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
     /// Runs one invariant that is due. Returns `false` if there is none.
     fn check_invariant(&mut self, world: &mut World) -> bool {
         let now = world.now();

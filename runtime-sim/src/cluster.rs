@@ -15,6 +15,7 @@ use crate::process::Service;
 /// What one check has looked for, in all of its calls.
 #[derive(Debug, Default)]
 pub(crate) struct Lookups {
+    pub(crate) has_looked: Cell<bool>,
     pub(crate) has_found: Cell<bool>,
     /// The names for which there was no service.
     pub(crate) missed: RefCell<BTreeSet<String>>,
@@ -44,6 +45,7 @@ impl<S: 'static> Cluster<S> {
 
     /// Returns each node's handle and state, in the order of the scenario's node numbers.
     pub fn iter(&self) -> impl Iterator<Item = (&Handle, &S)> {
+        self.lookups.has_looked.set(true);
         self.started().inspect(|_| self.lookups.has_found.set(true))
     }
 
@@ -53,8 +55,12 @@ impl<S: 'static> Cluster<S> {
     }
 
     /// Returns the handle and state of the node with this name, such as `node-7`. Takes linear time.
+    ///
+    /// A [`Sweep`](crate::Sweep) fails a check that never finds a service. To assert that a node is absent, use
+    /// [`iter`](Self::iter).
     #[must_use]
     pub fn get(&self, name: &str) -> Option<(&Handle, &S)> {
+        self.lookups.has_looked.set(true);
         let found = self.started().find(|(handle, _)| handle.name() == name);
         if found.is_some() {
             self.lookups.has_found.set(true);

@@ -1,5 +1,7 @@
 //! Timers, tasks and threads that the simulator does not control. A run must not pass without them.
 
+use std::collections::BTreeMap;
+use std::sync::Weak;
 use std::time::Duration;
 
 use async_io::Timer;
@@ -7,6 +9,7 @@ use futures_lite::future::{block_on, poll_once};
 use serf_sim::World;
 
 use crate::offspring::Offspring;
+use crate::process::HostClocks;
 use crate::wakers::Queue;
 
 pub(crate) const EXPECTED: &str = "the service runs on the simulator's thread";
@@ -83,6 +86,21 @@ pub(crate) fn remains(
         release_cancelled_timers();
     }
     intrusion(queue, world)
+}
+
+/// Describes a handle that is left after all tasks and checks have been dropped.
+///
+/// That is the only sign of a task that waits on a thread which is older than the run.
+pub(crate) fn escaped_handle(
+    clocks: &BTreeMap<usize, Weak<HostClocks>>,
+    world: &World,
+) -> Option<String> {
+    let (&node, _) = clocks.iter().find(|(_, it)| it.strong_count() > 0)?;
+    Some(format!(
+        "a handle of {} outlives the run. If another runtime or thread has it, {ADVICE}. \
+         Otherwise look for a static, a variable outside of the simulation, or a reference cycle",
+        world.name(node)
+    ))
 }
 
 /// Lets the reactor of smol and async-std take a turn on its thread, in which it drops the wakers of

@@ -13,7 +13,7 @@ use serf_sim::scenario::{Report, Trial};
 use serf_sim::{Failure, World};
 
 use crate::bridge::{Bridge, GRACE_PERIOD, Launch};
-use crate::checks::{Configure, FinalCheck, Invariant, Test, conclude};
+use crate::checks::{CONCLUSIVE, Configure, FinalCheck, Invariant, Test, conclude};
 use crate::cluster::Cluster;
 use crate::log::subscriber;
 use crate::log::timeline::{NODE_FILTER, Timeline};
@@ -112,7 +112,7 @@ impl<S: 'static> Simulation<S> {
     }
 
     /// Runs `check` once the scenario is over and all views agree. An error or a panic fails the run, and so
-    /// does a fault that never ends, a service that has not started by then, or a cluster without any service.
+    /// does a fault that never ends, a service that has not started by then, or a look at a cluster without any service.
     ///
     /// Time passes while it waits, for up to ten minutes, so it can call handles and poll a condition.
     pub fn after_healing(
@@ -148,16 +148,16 @@ impl<S: 'static> Simulation<S> {
     /// Also fails if a check of the test or of the protocol does, or an expectation of the scenario. A scenario
     /// with `expect.recovers` is refused, and so is a call inside a tokio runtime.
     pub fn run(self, scenario: &Trial, seed: u64) -> Result<Report, Failure> {
-        self.run_for_sweep(scenario, seed, seed)
+        self.run_for_sweep(scenario, seed, None)
     }
 
-    /// `drawn_from` is the seed with which a sweep gets to this run. It can differ after shrinking.
-    #[cfg_attr(not(feature = "report"), expect(unused_mut, unused_variables))]
+    /// `drawn_from` is the seed with which a `Sweep` gets to this run, if one does. It can differ after shrinking.
+    #[cfg_attr(not(feature = "report"), expect(unused_mut))]
     pub(crate) fn run_for_sweep(
         mut self,
         scenario: &Trial,
         seed: u64,
-        drawn_from: u64,
+        drawn_from: Option<u64>,
     ) -> Result<Report, Failure> {
         let refuse = |expected, found| World::builder(seed).build().failure(expected, found);
         if scenario.recovers {
@@ -186,7 +186,7 @@ impl<S: 'static> Simulation<S> {
         Timeline::begin(keeps_lines);
         let logging = subscriber::install(is_quiet, purpose.map(|_| seed))
             .map_err(|found| refuse("the environment is valid", found))?;
-        let (mut report, world, ended) = self.play(scenario, seed, checks);
+        let (mut report, world, ended) = self.play(scenario, seed, checks, drawn_from.is_some());
         drop(logging);
         let timeline = Timeline::end();
         if !is_quiet {
@@ -199,7 +199,7 @@ impl<S: 'static> Simulation<S> {
         }
         #[cfg(feature = "report")]
         let ended = ended.and(path.map_or(Ok(()), |path| {
-            let repeat = testing::command(drawn_from);
+            let repeat = testing::command(drawn_from.unwrap_or(seed));
             explain::write_report(&path, &repeat, scenario, &report, &timeline, &world)
         }));
         ended.map(|()| report)
@@ -211,6 +211,7 @@ impl<S: 'static> Simulation<S> {
         scenario: &Trial,
         seed: u64,
         checks: Vec<Box<dyn Check>>,
+        is_strict: bool,
     ) -> (Report, World, Result<(), Failure>) {
         let mut bridge = Bridge::new(seed, self.launch);
         bridge.grace_period = self.grace_period;
@@ -219,6 +220,7 @@ impl<S: 'static> Simulation<S> {
             bridge,
             configure: self.configure,
             invariants: self.invariants,
+            is_strict,
         }));
         let offspring = Offspring::watch();
         let entered = Entered::new(test.clone());
@@ -229,6 +231,7 @@ impl<S: 'static> Simulation<S> {
             Some(wrong) => Err(world.failure(&wrong.expected, wrong.found)),
             None => conclude(&test, self.after_healing, scenario, &mut world),
         };
+        let clocks = test.borrow().bridge.clocks();
         test.borrow_mut().bridge.kill_all(&mut world);
         drop((entered, test));
 
@@ -243,6 +246,12 @@ impl<S: 'static> Simulation<S> {
                 Err(failure) if failure.found.contains(foreign::ADVICE) => {}
                 Err(failure) => failure.found += &format!("; the likely cause: {found}"),
             }
+        }
+        if is_strict
+            && ended.is_ok()
+            && let Some(found) = foreign::escaped_handle(&clocks, &world)
+        {
+            ended = Err(world.failure(CONCLUSIVE, found));
         }
         (report, world, ended)
     }

@@ -11,6 +11,7 @@ use serf_sim::scenario::Trial;
 use serf_sim::scenario::model::Model;
 use tracing::{Dispatch, dispatcher};
 
+use crate::checks::CONCLUSIVE;
 use crate::shrink::{shrink, signature};
 use crate::simulation::Simulation;
 
@@ -63,7 +64,8 @@ impl Sweep {
     ///
     /// # Errors
     /// Returns the failure of the lowest seed. A seed also fails if two of its runs differ, or if anything in it
-    /// panics, even if that is caught.
+    /// panics, even if that is caught. Unlike [`Simulation::run`], a sweep also fails if a handle outlives its run,
+    /// or a check looks only for nodes that are down.
     ///
     /// # Panics
     /// Panics if an environment variable is malformed, or there is no seed to run.
@@ -75,7 +77,7 @@ impl Sweep {
         let subscriber = dispatcher::get_default(Dispatch::clone);
         let run = |trial: &Trial, seed, drawn_from| -> crate::Result {
             dispatcher::with_default(&subscriber, || {
-                simulation().run_for_sweep(trial, seed, drawn_from)
+                simulation().run_for_sweep(trial, seed, Some(drawn_from))
             })?;
             Ok(())
         };
@@ -101,7 +103,10 @@ impl Sweep {
         attempt: &dyn Fn(Purpose, &Model, u64) -> Attempt,
     ) -> SweepError {
         let faults_before = original.faults.len();
-        let (mut model, seed) = if failure.repeats {
+        // Such a run passes outside of a sweep, so it would make no regression test.
+        let is_inconclusive = failure.reason.contains(CONCLUSIVE);
+        let can_shrink = failure.repeats && !is_inconclusive;
+        let (mut model, seed) = if can_shrink {
             self.shrink(&failure, original, attempt)
         } else {
             (original, failure.seed)
@@ -111,7 +116,7 @@ impl Sweep {
         let last = attempt(Purpose::Report, &model, seed);
         let mut shrunk = None;
         match last.failure() {
-            _ if !failure.repeats => {}
+            _ if !can_shrink => {}
             Some(reason) => {
                 failure.details = format!(
                     "Shrunk to {} of {faults_before} faults: {reason}\n{}\n\n\
@@ -183,7 +188,7 @@ impl SweepError {
     }
 
     /// Returns the smallest scenario that was found to fail alike, and its seed. Returns `None` if the failure
-    /// does not repeat.
+    /// does not repeat, or only a sweep counts it as one.
     #[must_use]
     pub fn shrunk(&self) -> Option<(&Trial, u64)> {
         self.0

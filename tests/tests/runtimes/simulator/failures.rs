@@ -6,7 +6,7 @@ use std::thread;
 
 use async_channel::bounded;
 use futures_lite::future::yield_now;
-use serf_sim_runtime::{Handle, Options, Result, Simulation, sweep};
+use serf_sim_runtime::{Handle, Options, Result, Simulation, Sweep, sweep};
 
 use super::{SECOND, assert_mentions, scenario, stateless};
 
@@ -119,10 +119,10 @@ fn the_bind_of_a_real_runtime_says_what_to_use() {
 #[test]
 fn an_invariant_fails_the_run_at_its_time() {
     let service = stateless(async |_| Ok(())).every(7 * SECOND, |cluster| {
-        match cluster.elapsed() < 20 * SECOND {
-            true => Ok(()),
-            false => Err("too late".into()),
+        if cluster.elapsed() >= 20 * SECOND {
+            return Err("too late".into());
         }
+        Ok(())
     });
     let failure = service.run(&scenario(1, ""), 1).unwrap_err();
     assert_mentions(&failure.to_string(), &["at 21.000", "too late"]);
@@ -179,14 +179,23 @@ fn the_scenarios_expectations_judge_the_services_traffic() {
     assert_mentions(&failure, &["500 bytes per second at most"]);
 }
 
-#[test]
-fn a_check_that_finds_no_service_fails_the_run() {
-    let gone = stateless(async |node| {
+fn ends_at_once() -> Simulation<Handle> {
+    stateless(async |node| {
         node.shutdown().await;
         Ok(())
-    });
-    let failure = gone
-        .after_healing(async |_| Ok(()))
+    })
+}
+
+#[test]
+fn a_check_of_the_tests_own_records_needs_no_service() {
+    let checked = ends_at_once().after_healing(async |_| Ok(()));
+    checked.run(&scenario(3, ""), 1).unwrap();
+}
+
+#[test]
+fn a_check_that_finds_no_service_fails_the_run() {
+    let failure = ends_at_once()
+        .after_healing(async |cluster| cluster.iter().try_for_each(|_| Err("wrong".into())))
         .run(&scenario(3, ""), 1);
     assert_mentions(&failure.unwrap_err().found, &["no service is running"]);
 
@@ -198,12 +207,27 @@ fn a_check_that_finds_no_service_fails_the_run() {
         &failure.unwrap_err().found,
         &["'node1', but no node has that name"],
     );
+}
 
-    let down = stateless(async |_| Ok(())).every(SECOND, |cluster| {
-        cluster
-            .get("node-1")
-            .map_or(Ok(()), |_| Err("wrong".into()))
-    });
-    let failure = down.run(&scenario(3, "fault = [{ at = '1ms', crash.nodes = 1 }]"), 1);
-    assert_mentions(&failure.unwrap_err().found, &["never running"]);
+#[test]
+fn only_a_sweep_fails_a_check_that_looks_only_for_a_node_that_is_down() {
+    let crash = |_| scenario(3, "fault = [{ at = '1ms', crash.nodes = 1 }]");
+    let by_name = || {
+        stateless(async |_| Ok(())).every(SECOND, |cluster| {
+            assert!(cluster.get("node-1").is_none());
+            Ok(())
+        })
+    };
+    by_name().run(&crash(0), 0).unwrap();
+    let error = Sweep::new(0..1).run(crash, by_name).unwrap_err();
+    assert_mentions(&error.to_string(), &["never running", "`Cluster::iter`"]);
+    assert!(error.shrunk().is_none());
+
+    let as_advised = || {
+        stateless(async |_| Ok(())).every(SECOND, |cluster| {
+            assert!(cluster.iter().all(|(node, _)| node.name() != "node-1"));
+            Ok(())
+        })
+    };
+    Sweep::new(0..1).run(crash, as_advised).unwrap();
 }

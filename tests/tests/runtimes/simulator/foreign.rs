@@ -106,6 +106,27 @@ fn a_runtime_that_ends_with_its_service_fails_the_run() {
 }
 
 #[test]
+fn a_task_on_an_older_runtime_fails_a_sweep_although_it_never_calls_its_node() {
+    let older = tokio::runtime::Runtime::new().unwrap();
+    let simulation = || {
+        let older = older.handle().clone();
+        stateless(async move |node| {
+            let node = node.clone();
+            older.spawn(async move {
+                tokio::time::sleep(3600 * SECOND).await;
+                node.user_event("heartbeat", b"", false).await
+            });
+            Ok(())
+        })
+    };
+    let error = Sweep::new(0..1).run(|_| scenario(2, ""), simulation);
+    assert_mentions(
+        &error.unwrap_err().to_string(),
+        &["a handle of node-0 outlives the run", "Handle::spawn"],
+    );
+}
+
+#[test]
 fn a_waker_that_the_test_keeps_is_no_failure() {
     let wakers = Rc::new(RefCell::new(Vec::new()));
     let kept = Rc::clone(&wakers);
