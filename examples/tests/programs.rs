@@ -151,9 +151,10 @@ fn a_value_stays_reachable_when_members_leave() {
     let [one, two, three] = ["1", "2", "3"].map(|i| format!("127.86.2.{i}:7946"));
     let mut first = Program::start(env!("CARGO_BIN_EXE_cache-tokio"), "tokio", &["tokio", &one]);
     first.answers("stats", "1 members");
-    let (third, name) = match glommio_runs() {
-        true => (env!("CARGO_BIN_EXE_cache-glommio"), "glommio"),
-        false => (env!("CARGO_BIN_EXE_cache-tokio"), "again"),
+    let (third, name) = if glommio_runs() {
+        (env!("CARGO_BIN_EXE_cache-glommio"), "glommio")
+    } else {
+        (env!("CARGO_BIN_EXE_cache-tokio"), "again")
     };
     let second = env!("CARGO_BIN_EXE_cache-smol");
     let mut second = Program::start(second, "smol", &["smol", &two, &one]);
