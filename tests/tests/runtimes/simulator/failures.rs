@@ -1,6 +1,8 @@
 //! Whatever goes wrong in a service fails its run, with the name of the node.
 
+use std::cell::Cell;
 use std::future::{pending, poll_fn};
+use std::rc::Rc;
 use std::task::Poll;
 use std::thread;
 
@@ -41,6 +43,18 @@ fn a_panic_in_a_detached_task_fails_its_seed_with_the_node_and_the_command() {
         "SERF_SEEDS=3 cargo test",
     ];
     assert_mentions(&failure.unwrap_err().to_string(), &parts);
+}
+
+#[test]
+fn no_service_starts_after_the_first_has_panicked() {
+    let starts = Rc::new(Cell::new(0));
+    let of_service = Rc::clone(&starts);
+    let service = stateless(async move |_| {
+        of_service.update(|count| count + 1);
+        panic!("printed once")
+    });
+    service.run(&scenario(20, ""), 1).unwrap_err();
+    assert_eq!(starts.get(), 1);
 }
 
 #[test]
