@@ -134,7 +134,7 @@ impl Bridge {
     }
 
     fn poll(&mut self, id: TaskId, world: &mut World) {
-        if !self.executor.is_running(id) || world.has_failed() {
+        if !self.executor.is_running(id) {
             return;
         }
         timeline::enter(id.node, world);

@@ -17,6 +17,10 @@ pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 impl Bridge {
     pub(super) fn start(&mut self, node: usize, joined: bool, world: &mut World) {
+        // All nodes may start in one instant. Each would repeat the first one's panic.
+        if world.has_failed() {
+            return;
+        }
         self.kill(node, world);
         self.register(node, world);
         let (environment, clocks) = self.environment(node, world);
