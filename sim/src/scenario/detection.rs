@@ -82,7 +82,8 @@ impl Detection {
     }
 }
 
-/// Returns a healthy node that ran when `node` crashed, and still lists it as alive.
+/// Returns a member that ran when `node` crashed, and still lists it as alive. A slow processor or a
+/// drifting clock is no excuse.
 fn unaware(world: &World, node: usize) -> Option<usize> {
     let name = world.name(node);
     // Another node may have taken the name over.
@@ -92,7 +93,9 @@ fn unaware(world: &World, node: usize) -> Option<usize> {
     world.running().find(|&observer| {
         let host = &world.hosts[observer];
         let member = world.node(observer).and_then(|it| it.member(name));
-        host.is_healthy()
+        host.is_reading()
+            && !host.leaving
+            && !host.refused
             && host.started <= world.hosts[node].ended
             && member.is_some_and(|it| it.status() == Status::Alive)
     })
@@ -101,7 +104,7 @@ fn unaware(world: &World, node: usize) -> Option<usize> {
 impl Check for Detection {
     describe!("crashes are noticed in time", STARTED | EVENTS | OPERATIONS);
 
-    /// Finds the nodes that are late by less than the time between two samples, or were unhealthy.
+    /// Finds the nodes that are late by less than the time between two samples, or were paused.
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         match seen.what {
             What::Done(Operation::Crash) => {

@@ -76,6 +76,12 @@ impl Model {
             let names = listed(stopped.map(|it| world.name(it)));
             return fail(&expected, format!("{down} do not: {names}"));
         }
+        let has_views = world.hosts.iter().any(|host| host.is_reading());
+        if expect.converged_within.is_some() && !has_views {
+            let found =
+                "all nodes are down, paused or blocked at the end, so convergence is undecided";
+            return fail("there are views to compare", found.to_owned());
+        }
         self.require_evidence(world, &evidence)
     }
 }

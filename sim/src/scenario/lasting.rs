@@ -54,6 +54,12 @@ impl Model {
                     ..world.failure(&requirement, worst.found)
                 });
             }
+            if let Some(side) = bound.open_side(world, self.cluster.nodes) {
+                let found = format!(
+                    "undecided, because the run ended first: {side} had not noticed it. Raise `lasts`"
+                );
+                return Err(world.failure(&format!("the run decides whether {requirement}"), found));
+            }
         }
         Ok(())
     }

@@ -19,6 +19,10 @@ use crate::world::{Symptom, World};
 pub(super) const EXEMPT_EVENTS: &str = "events that no peer was owed";
 pub(super) const EXEMPT_QUERIES: &str = "queries that no peer was owed";
 
+/// The counters of the obligations that were met only because a node was excused.
+pub(super) const EXCUSED_EVENTS: &str = "events that were late at an excused node";
+pub(super) const EXCUSED_QUERIES: &str = "queries that were late at an excused node";
+
 /// An event or a query before its deadline.
 #[derive(Debug, Clone)]
 struct Obligation {
@@ -30,6 +34,8 @@ struct Obligation {
     query: Option<QueryKey>,
     /// The nodes that have yet to deliver the event, or whose response has yet to arrive.
     waiting: NodeSet,
+    /// The same without any excuse: all that were up and within reach when it was sent.
+    lacking: NodeSet,
     /// The nodes whose ack has yet to arrive.
     unacked: NodeSet,
     /// The number of nodes that have met it, and when the last did.
@@ -60,6 +66,9 @@ impl Obligation {
         let waiting = reach
             .iter()
             .filter(|&node| is_healthy(origin) && is_healthy(node) && is_member(node));
+        let lacking = reach
+            .iter()
+            .filter(|&node| world.hosts[node].is_up() && world.is_together(origin, node));
         Self {
             at,
             origin,
@@ -67,6 +76,7 @@ impl Obligation {
             ltime,
             query: None,
             waiting: waiting.collect(),
+            lacking: lacking.collect(),
             unacked: NodeSet::default(),
             done: 0,
             last: at,
@@ -95,6 +105,7 @@ impl Obligation {
             (names.is_empty() || names.contains(world.name(node))) && patterns.iter().all(matches)
         };
         self.waiting = self.waiting.iter().filter(passes).collect();
+        self.lacking = self.lacking.iter().filter(passes).collect();
         self.is_tested |= params.filter_nodes == [world.name(self.origin).clone()];
         if params.request_ack {
             self.unacked = self.waiting.clone();
@@ -102,6 +113,7 @@ impl Obligation {
     }
 
     fn meet(&mut self, node: usize, at: Instant) {
+        self.lacking.remove(node);
         if self.waiting.contains(node) {
             self.waiting.remove(node);
             self.done += 1;
@@ -164,6 +176,7 @@ pub(super) struct Deadline {
     /// How long each obligation that was met took.
     pub(super) latencies: Vec<Duration>,
     exempt: u64,
+    excused: u64,
 }
 
 impl Deadline {
@@ -194,6 +207,7 @@ impl Deadline {
             }
             None if obligation.is_tested => {
                 self.account.met += 1;
+                self.excused += u64::from(obligation.lacking.len() > 0);
                 self.latencies.push(obligation.last.since(obligation.at));
             }
             None => self.exempt += 1,
@@ -325,14 +339,17 @@ impl Check for Obligations {
     }
 
     fn tally(&self) -> Tally {
-        let both = [
-            (EXEMPT_EVENTS, &self.events),
-            (EXEMPT_QUERIES, &self.queries),
-        ];
-        let exempt = both.into_iter().filter_map(|(name, deadline)| {
-            Some((name, deadline.as_ref()?.closed(Instant::ZERO).exempt))
-        });
-        exempt.collect()
+        let mut tally = Tally::new();
+        for (deadline, exempt, excused) in [
+            (&self.events, EXEMPT_EVENTS, EXCUSED_EVENTS),
+            (&self.queries, EXEMPT_QUERIES, EXCUSED_QUERIES),
+        ] {
+            if let Some(deadline) = deadline {
+                let closed = deadline.closed(Instant::ZERO);
+                tally.extend([(exempt, closed.exempt), (excused, closed.excused)]);
+            }
+        }
+        tally
     }
 }
 

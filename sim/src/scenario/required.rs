@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use super::judge::ONE_CLUSTER;
 use super::model::{Fault, Model};
-use super::obligations::{EXEMPT_EVENTS, EXEMPT_QUERIES};
+use super::obligations::{EXCUSED_EVENTS, EXCUSED_QUERIES, EXEMPT_EVENTS, EXEMPT_QUERIES};
 use super::report::{INTERVENTIONS, WRONG_AGAIN, WRONG_VIEWS, quantile};
 use super::{Report, Standard};
 use crate::check::Freshness;
@@ -69,6 +69,12 @@ impl Model {
             0 => String::new(),
             some => format!("; {some} more had an unhealthy or isolated sender"),
         };
+        let excused = |what| match count(what) {
+            0 => String::new(),
+            some => format!(
+                "; {some} of them missed it at a node that a fault or a recent start excuses"
+            ),
+        };
         let slowest =
             |times: &[f64]| format!("{}, after {:.2} s at most", times.len(), most(times));
         if let Some(bound) = expect.converged_within {
@@ -103,7 +109,9 @@ impl Model {
             let what = format!("user events reach all healthy connected nodes within {bound}");
             add(
                 &what,
-                &(judged("events held to the deadline") + &exempt(EXEMPT_EVENTS)),
+                &(judged("events held to the deadline")
+                    + &excused(EXCUSED_EVENTS)
+                    + &exempt(EXEMPT_EVENTS)),
             );
         }
         if let Some(bound) = expect.caught_up_within {
@@ -114,7 +122,9 @@ impl Model {
             let what = format!("queries are answered by all within {bound}");
             add(
                 &what,
-                &(slowest(&report.answered_after) + &exempt(EXEMPT_QUERIES)),
+                &(slowest(&report.answered_after)
+                    + &excused(EXCUSED_QUERIES)
+                    + &exempt(EXEMPT_QUERIES)),
             );
         }
         if let Some(bound) = expect.detected_within {

@@ -148,19 +148,25 @@ impl Model {
         run.world.run_for(Duration::ZERO)?;
         run.until(self.calm_from())?;
         let leaves = |it: &World| it.awaits_a_stop() || it.hosts.iter().any(|host| host.leaving);
-        let lingers = |it: &World| it.network.busy_until() > it.now() || leaves(it);
+        // An uplink that stays narrow may never drain, so only an audit waits for later traffic too.
+        let drained = run.world.network.busy_until();
+        let lingers = |world: &World| {
+            let is_busy = world.network.busy_until() > world.now();
+            is_busy && (self.expect.audit || drained > world.now()) || leaves(world)
+        };
         while run.passed() < total && !run.report.stopped && lingers(run.world) {
             run.until(total.min(run.passed() + STEP))?;
         }
 
-        // Convergence, without help. The deadline counts from when a node was last saturated, or lost the
-        // vote on its name.
+        // Convergence, without help. The deadline counts from when a node last lost the vote on its name
+        // or, in an audit, was saturated.
         let calm = run.passed();
         let bound = self.expect.converged_within.map(|it| it.0);
         let allowed = bound.unwrap_or(total.saturating_sub(calm));
         for _ in 0..MAX_DEADLINES {
             let ends = run.world.hosts.iter().map(|it| it.ended);
-            let troubled = run.since_start(ends.fold(run.world.hosts.saturated, Ord::max));
+            let saturated = self.expect.audit.then_some(run.world.hosts.saturated);
+            let troubled = run.since_start(ends.chain(saturated).max().unwrap_or_default());
             let deadline = troubled.max(calm) + allowed;
             let before = run.passed();
             if let Some(took) = run.converge(deadline.saturating_sub(before))? {

@@ -316,3 +316,67 @@ fn an_operator_does_not_meet_the_deadline_for_convergence() {
     let report = Trial::parse(text).unwrap().run(1);
     assert!(report.to_string().contains("agree within 10s"), "{report}");
 }
+
+/// Runs twelve nodes for a minute and a half.
+fn twelve_nodes(keys: &str) -> Report {
+    let text = format!("lasts = '90s'\ncluster = {{ nodes = 12, joined = true }}\n{keys}");
+    Trial::parse(&text).unwrap().run(0)
+}
+
+#[test]
+fn neither_poor_health_nor_a_busy_uplink_postpones_the_deadline_for_convergence() {
+    let isolated = "fault = [{ at = '5s', partition.side = 0 }]
+        expect = { converged_within = '50s', recovers = true }";
+    let busy = "fault = [
+            { narrow = { nodes = 3, bytes_per_second = 20000, queue = 4000 } },
+            { at = '5s', power_off.nodes = 0 },
+        ]
+        work = [{ every = '20ms', until = '20s', event = { nodes = 3, payload = 400 } }]
+        expect.converged_within = '1s'";
+    for keys in [isolated, busy] {
+        let report = twelve_nodes(keys);
+        assert!(report.to_string().contains("agree within"), "{report}");
+    }
+}
+
+#[test]
+fn convergence_without_any_view_is_undecided() {
+    let report = twelve_nodes("fault = [{ pause.nodes = 'all' }]\nexpect.converged_within = '1s'");
+    assert_eq!(verdict(&report), Verdict::Undecided, "{report}");
+}
+
+#[test]
+fn slow_nodes_have_to_notice_a_crash_too() {
+    let keys = "fault = [
+            { slow = { nodes = 'all', per_input = '1us' } },
+            { at = '1s', crash.nodes = 1 },
+            { at = '89s', power_off.nodes = 0 },
+        ]
+        expect.detected_within = '20s'";
+    let report = twelve_nodes(keys);
+    assert_eq!(verdict(&report), Verdict::Undecided, "{report}");
+}
+
+#[test]
+fn one_side_does_not_notice_a_partition_for_the_other() {
+    let keys = "fault = [{ at = '70s', partition.side = 0 }]
+        expect.sides = [{ noticed_within = '30s' }]";
+    let report = twelve_nodes(keys);
+    assert_eq!(verdict(&report), Verdict::Undecided, "{report}");
+}
+
+#[test]
+fn an_excuse_is_counted_if_it_was_needed() {
+    for (per_input, excused) in [("1us", 0), ("100ms", 10)] {
+        let report = twelve_nodes(&format!(
+            "fault = [{{ slow = {{ nodes = '2..', per_input = '{per_input}' }} }}]
+             work = [{{ from = '10s', every = '5s', event.nodes = 0 }}]
+             expect.delivered_to_all_within = '20ms'"
+        ));
+        assert_eq!(
+            report.tally("events that were late at an excused node"),
+            Some(excused),
+            "{report}"
+        );
+    }
+}

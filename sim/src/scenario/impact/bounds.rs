@@ -197,19 +197,28 @@ impl Bound<'_> {
         }
     }
 
+    /// Returns a side that had yet to notice its partition when the run ended, before the deadline.
+    pub(in crate::scenario) fn open_side(&self, world: &World, count: usize) -> Option<String> {
+        let sides = Impact::sides_among(world, &|node| self.selects(node, count));
+        // The last row is of the period in which the run ended.
+        let last = sides.last().filter(|last| last.when == self.entry.when)?;
+        let is_open = |side: &&Side| {
+            (side.fault_at, side.when) == (last.fault_at, last.when)
+                && side.figures.noticed.is_some()
+                && !self.is_decided_by(&side.figures)
+        };
+        sides.iter().find(is_open).map(|open| open.side.clone())
+    }
+
+    fn selects(&self, node: usize, count: usize) -> bool {
+        let nodes = self.entry.nodes.as_ref();
+        nodes.is_none_or(|nodes| nodes.may_include(node, count))
+    }
+
     /// Returns the worst side in a scenario of `count` nodes, or `None` if no side has the figure.
     pub(in crate::scenario) fn worst(&self, world: &World, count: usize) -> Option<Worst> {
-        let SideBounds {
-            when,
-            nodes,
-            quantile,
-            ..
-        } = self.entry;
-        let is_selected = |node| {
-            nodes
-                .as_ref()
-                .is_none_or(|nodes| nodes.may_include(node, count))
-        };
+        let SideBounds { when, quantile, .. } = self.entry;
+        let is_selected = |node| self.selects(node, count);
         let sides = Impact::sides_among(world, &is_selected);
         let quantile = quantile.map_or(1.0, |share| share.0);
         let (value, worst) = sides
