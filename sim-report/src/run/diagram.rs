@@ -67,7 +67,7 @@ pub(super) fn messages(page: &Page<'_>, chain: &Chain) -> String {
         );
         let x = place(step.node);
         match step.to {
-            Some(to) => out += &arrow(step, (x, place(to)), y),
+            Some(to) => out += &arrow(page, step, (x, place(to)), y),
             None => {
                 out += &format!("<circle class=\"point\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3\"/>\n");
                 out += &text("value end", x + 9.0, y + 4.0, "start", &step.what);
@@ -79,7 +79,7 @@ pub(super) fn messages(page: &Page<'_>, chain: &Chain) -> String {
 }
 
 /// Draws a message. One that was dropped ends in a cross, short of its receiver.
-fn arrow(step: &Step, (from, to): (f64, f64), y: f64) -> String {
+fn arrow(page: &Page<'_>, step: &Step, (from, to): (f64, f64), y: f64) -> String {
     let direction = (to - from).signum();
     let (class, end, head) = if step.is_lost {
         (
@@ -96,7 +96,13 @@ fn arrow(step: &Step, (from, to): (f64, f64), y: f64) -> String {
     let colour = format!("value {class}");
     format!("<path class=\"arrow {class}\" d=\"M{from:.1} {y:.1}H{end:.1}{head}\"/>\n")
         + &text(&colour, from + 6.0 * direction, y - 6.0, anchor, &step.what)
-        + &text(&colour, RIGHT, y + 4.0, "start", &step.fate())
+        + &text(
+            &colour,
+            RIGHT,
+            y + 4.0,
+            "start",
+            &step.fate(page.report.began_at),
+        )
 }
 
 fn note(page: &Page<'_>, chain: &Chain) -> String {

@@ -46,7 +46,8 @@ impl Model {
             // What happened after the failure has not caused it.
             for step in chain.steps.iter_mut().filter(|step| step.at <= failed_at) {
                 if extent.touches(step, symptom) {
-                    step.faults_at.push(fault.at.0.as_secs_f64());
+                    step.faults_at
+                        .push(report.began_at + fault.at.0.as_secs_f64());
                     step.faults_at.dedup();
                     chain.faults.push(nth);
                 }

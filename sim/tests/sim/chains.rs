@@ -121,3 +121,12 @@ fn a_step_says_which_of_several_faults_dropped_it() {
         assert!(text.contains(&format!("(the fault at {at} s)")), "{text}");
     }
 }
+
+#[test]
+fn a_response_that_comes_too_late_shows_the_timeout() {
+    let keys = "network.latency = '100ms'
+        fault = [{ at = '20s', query = { nodes = 0, timeout = '50ms' } }]
+        expect.answered_by_all_within = '1s'";
+    let (_, text) = explained(2, keys);
+    assert!(text.contains("20.050 s  node-0 ends the query"), "{text}");
+}

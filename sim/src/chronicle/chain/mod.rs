@@ -59,8 +59,7 @@ pub struct Step {
     pub(crate) arrived: Option<f64>,
     pub(crate) is_stream: bool,
     pub(crate) obstacle: Option<Obstacle>,
-    /// When the faults began that hindered it, since the start of the scenario. It is empty unless the chain has
-    /// several.
+    /// When the faults began that hindered it. It is empty unless the chain has several.
     pub(crate) faults_at: Vec<f64>,
     /// How many more such messages met the same obstacle, and when the last was sent.
     repeats: Option<(usize, f64)>,
@@ -82,9 +81,9 @@ impl Step {
         self.obstacle.is_some()
     }
 
-    /// Describes what became of a message.
+    /// Describes what became of a message, with times that count from `origin`.
     #[must_use]
-    pub fn fate(&self) -> String {
+    pub fn fate(&self, origin: f64) -> String {
         let mut fate = match (self.obstacle, self.arrived) {
             (Some(obstacle), _) if self.is_lost => format!("dropped: {obstacle}"),
             (Some(obstacle), _) => format!("delayed: {obstacle}"),
@@ -92,11 +91,15 @@ impl Step {
             (None, None) => "sent".to_owned(),
         };
         if !self.faults_at.is_empty() {
-            let times = Vec::from_iter(self.faults_at.iter().map(|at| format!("{at:.3} s")));
+            let times = Vec::from_iter(
+                self.faults_at
+                    .iter()
+                    .map(|at| format!("{:.3} s", at - origin)),
+            );
             fate += &format!(" (the fault at {})", times.join(" or "));
         }
         match self.repeats {
-            Some((count, until)) => format!("{fate}; {count} more until {until:.3} s"),
+            Some((count, until)) => format!("{fate}; {count} more until {:.3} s", until - origin),
             None => fate,
         }
     }
@@ -145,7 +148,7 @@ impl Chain {
                     format!(
                         "{at:>9.3} s  {node} {arrow} {}  {what}, {}",
                         self.names[&to],
-                        step.fate()
+                        step.fate(0.0)
                     )
                 }
                 None => format!("{at:>9.3} s  {node} {what}"),

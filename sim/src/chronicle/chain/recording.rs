@@ -48,7 +48,7 @@ pub(crate) struct Recording {
     suspicions: BTreeMap<u32, (usize, f64)>,
     /// The one of them that led to the failure.
     pub(super) suspicion: Option<(usize, f64)>,
-    /// What the node of the symptom did: its refutations, or its report of the loss.
+    /// What the nodes of the symptom did: refutations, a report of the loss, or the end of a query.
     pub(super) notes: Vec<Step>,
     /// The crashes and pauses of all nodes.
     pub(super) stops: Vec<Step>,
@@ -287,6 +287,13 @@ impl Recording {
                     answer: Answer::Response { from, .. },
                 } if key == query && from == seen.world.name(node) => {
                     self.ended = Some(now);
+                }
+                What::Answered {
+                    query: key,
+                    answer: Answer::Silent { .. },
+                } if key == query => {
+                    self.notes
+                        .push(Step::note(now, requester, "ends the query at its timeout"));
                 }
                 _ => {}
             },
