@@ -6,8 +6,8 @@ const ELLIPSIS: char = '\u{2026}';
 
 /// Returns the names with at most `width` characters each, for a width of 12 or more.
 ///
-/// It keeps the start and the end, or else a part of the middle. If no such part tells all names apart,
-/// the long ones are numbered.
+/// It keeps the start and the end, a part of the middle, or else such a part and the end. If none of that
+/// tells all names apart, the long ones are numbered.
 pub fn shortened(names: &[impl AsRef<str>], width: usize) -> Vec<String> {
     let names = Vec::from_iter(
         names
@@ -31,6 +31,10 @@ pub fn shortened(names: &[impl AsRef<str>], width: usize) -> Vec<String> {
         let part = String::from_iter(name.iter().skip(start).take(width - 2));
         format!("{ELLIPSIS}{part}{ELLIPSIS}")
     };
+    let middle_and_end = |name: &[char], start: usize| {
+        let rest = &name[start.min(name.len() - width)..];
+        format!("{ELLIPSIS}{}", ends(rest, width / 3, width - 1))
+    };
 
     let mut heads = Vec::from_iter(0..width);
     heads.sort_by_key(|head| head.abs_diff(width / 2));
@@ -39,8 +43,9 @@ pub fn shortened(names: &[impl AsRef<str>], width: usize) -> Vec<String> {
         .map(|&head| cut_all(&|_, name| ends(name, head, width)));
     let longest = names.iter().map(Vec::len).max().unwrap_or(0);
     let with_middle = (1..longest).map(|start| cut_all(&|_, name| middle(name, start)));
+    let with_both = (1..longest).map(|start| cut_all(&|_, name| middle_and_end(name, start)));
     let distinct = BTreeSet::from_iter(&names).len();
-    let mut candidates = with_ends.chain(with_middle);
+    let mut candidates = with_ends.chain(with_middle).chain(with_both);
     let found = candidates.find(|short| BTreeSet::from_iter(short).len() == distinct);
     found.unwrap_or_else(|| {
         cut_all(&|nth, name| {
@@ -65,5 +70,12 @@ mod tests {
             assert!(short.iter().all(|name| name.chars().count() <= 16));
         }
         assert_eq!(shortened(&["web-1"], 16), ["web-1"]);
+    }
+
+    #[test]
+    fn a_zone_in_the_middle_and_a_number_at_the_end_are_both_kept() {
+        let names = [("a", 1), ("a", 2), ("b", 1)]
+            .map(|(zone, number)| format!("production-eu-west-1{zone}-storefront-web-{number}"));
+        assert_eq!(shortened(&names, 16)[2], "…st-1b…ont-web-1");
     }
 }
