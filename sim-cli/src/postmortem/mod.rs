@@ -48,10 +48,18 @@ pub(crate) fn postmortem(args: &Args) -> Result<Verdict, BadInput> {
     let keys = args.keyring.as_deref().map_or(Ok(Vec::new()), load_keys)?;
     let mut witnesses = Vec::new();
     let mut gaps = Vec::new();
+    let mut truncations = Vec::new();
     for path in &args.files {
-        let (witness, gap) = read(path, &keys)?;
+        let (witness, unread) = read(path, &keys)?;
         witnesses.push(witness);
-        gaps.extend(gap);
+        match unread {
+            Some(Unread::LastRecord(note)) => {
+                errln!("{note}");
+                truncations.push(note);
+            }
+            Some(Unread::Rest(gap)) => gaps.push(gap),
+            None => {}
+        }
     }
     let found = Postmortem::of(witnesses);
     if !gaps.is_empty() {
@@ -66,7 +74,8 @@ pub(crate) fn postmortem(args: &Args) -> Result<Verdict, BadInput> {
         .map(|path| reconstruct(&found, path));
     let reconstruction = reconstruction.transpose()?;
     if let Some(path) = &args.report {
-        write(path, &page::html(&found, &gaps, reconstruction.as_ref()))?;
+        let unread = [&gaps[..], &truncations[..]].concat();
+        write(path, &page::html(&found, &unread, reconstruction.as_ref()))?;
     }
     gaps.into_iter()
         .next()
@@ -181,17 +190,23 @@ fn commented(comment: &str, toml: &str) -> String {
     format!("{}\n{toml}", lines.collect::<String>())
 }
 
+/// The part of a journal that could not be read, with a sentence that says why.
+enum Unread {
+    /// The file ends within a record. That is no error, because a node that is killed leaves such a file.
+    LastRecord(String),
+    Rest(String),
+}
+
 /// Reads a journal or a log. If a part of it cannot be read, it also returns why.
-fn read(path: &Path, keys: &[Key]) -> Result<(Witness, Option<String>), BadInput> {
+fn read(path: &Path, keys: &[Key]) -> Result<(Witness, Option<Unread>), BadInput> {
     let shown = path.display();
     let bytes =
         fs::read(path).map_err(|error| BadInput(format!("cannot read '{shown}': {error}")))?;
     match Witness::read(&bytes, keys.to_vec()) {
         Ok((witness, None)) => Ok((witness, None)),
-        // A node that is killed leaves half a record.
         Ok((witness, Some(Stop::Damage(damage)))) if damage.kind == DamageKind::Truncated => {
-            errln!("'{shown}' could only be read in part: {damage}");
-            Ok((witness, None))
+            let note = format!("'{shown}' could only be read in part: {damage}");
+            Ok((witness, Some(Unread::LastRecord(note))))
         }
         Ok((witness, Some(stop))) => {
             let hint = if matches!(stop, Stop::MissingKey(_)) {
@@ -199,12 +214,8 @@ fn read(path: &Path, keys: &[Key]) -> Result<(Witness, Option<String>), BadInput
             } else {
                 ""
             };
-            Ok((
-                witness,
-                Some(format!(
-                    "'{shown}' could not be read to its end: {stop}{hint}"
-                )),
-            ))
+            let gap = format!("'{shown}' could not be read to its end: {stop}{hint}");
+            Ok((witness, Some(Unread::Rest(gap))))
         }
         Err(Stop::MissingKey(missing)) => Err(BadInput(format!(
             "cannot replay '{shown}': {missing}{KEY_HINT}"

@@ -190,3 +190,19 @@ fn a_journal_without_its_key_fails_and_the_page_says_so() {
         assert!(!text.contains("None was") && !text.contains("no member was"));
     }
 }
+
+#[test]
+fn the_page_says_that_a_journal_was_cut_short() {
+    let place = tempfile::tempdir().unwrap();
+    let mut world = World::builder(1).build();
+    world.add();
+    world.record(0);
+    world.start(0);
+    world.run_for(Duration::from_secs(5)).unwrap();
+    let journal = world.journal(0).unwrap();
+    std::fs::write(place.path().join("journal"), &journal[..journal.len() - 1]).unwrap();
+    let (code, ..) = run(place.path(), "postmortem journal --report page.html");
+    assert_eq!(code, Some(0));
+    let page = std::fs::read_to_string(place.path().join("page.html")).unwrap();
+    assert!(page.contains("read in part") && !page.contains("None was"));
+}
