@@ -154,6 +154,19 @@ pub(crate) fn check_effective(
     beside: &[(String, String)],
     scenario: &Trial,
 ) -> Result<(), BadInput> {
+    match first_ineffective(beside, scenario) {
+        Some((setting, why)) => Err(BadInput(format!(
+            "--beside {setting} would have no effect: {why}"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Returns the first of a scenario's overrides that does not take effect, and the reason.
+pub(crate) fn first_ineffective(
+    overrides: &[(String, String)],
+    scenario: &Trial,
+) -> Option<(String, &'static str)> {
     let mut model = scenario.model();
     let has_own_presets = model.roster.is_all(Preset::Hashicorp);
     if has_own_presets {
@@ -166,12 +179,12 @@ pub(crate) fn check_effective(
         config.detection_time = variant.detection_time.or(config.detection_time);
         overridden.extend(config.overridden());
     }
-    for (key, value) in beside {
+    for (key, value) in overrides {
         let setting = overridden
             .iter()
             .find(|(name, _)| key.strip_prefix("config.") == Some(name));
         let why = match (key.as_str(), setting) {
-            (_, Some((_, why))) => why,
+            (_, Some((_, why))) => *why,
             ("config.preset", _) if has_own_presets && value != "hashicorp" => {
                 "each member has a preset of its own"
             }
@@ -181,7 +194,7 @@ pub(crate) fn check_effective(
             {
                 "the variants replace it on every node"
             }
-            ("seed", _) => "both sides run the same seed",
+            ("seed", _) => "the runs that are compared have the same seeds",
             ("cluster.nodes", _)
                 if value
                     .parse()
@@ -191,11 +204,9 @@ pub(crate) fn check_effective(
             }
             _ => continue,
         };
-        return Err(BadInput(format!(
-            "--beside {key}={value} would have no effect: {why}"
-        )));
+        return Some((format!("{key}={value}"), why));
     }
-    Ok(())
+    None
 }
 
 /// Suggests, once, how to skip the slow joins of a large cluster.

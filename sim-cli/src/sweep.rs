@@ -13,7 +13,7 @@ use crate::distribution::{Distribution, Numbers, share};
 use crate::failure::{Failed, repeat};
 use crate::output::print_json;
 use crate::pool::{Limits, run_all};
-use crate::source::{Scenarios, Source, check_writable, write};
+use crate::source::{Scenarios, Source, check_writable, first_ineffective, write};
 use crate::{BadInput, Verdict};
 
 /// Runs a scenario with several values of a key, over many seeds
@@ -117,9 +117,15 @@ fn prepare(args: &Args) -> Result<(Vec<Point>, Vec<Scenarios>), BadInput> {
     for values in chosen {
         let mut source = args.source.clone();
         let keys = args.vary.iter().map(|(key, _)| key.clone());
-        source.set.extend(keys.zip(values.iter().cloned()));
+        let varied = Vec::from_iter(keys.zip(values.iter().cloned()));
+        source.set.extend_from_slice(&varied);
         let scenarios = source.load()?;
-        scenarios.of(args.seeds.start)?;
+        if let Some((setting, why)) = first_ineffective(&varied, &scenarios.of(args.seeds.start)?) {
+            errln!(
+                "warning: {setting} has no effect in the row \"{}\": {why}",
+                values.join(" ")
+            );
+        }
         all.push(scenarios);
         points.push(Point {
             values,

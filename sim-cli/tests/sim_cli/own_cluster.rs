@@ -234,3 +234,12 @@ fn tune_gives_its_detection_time_to_variants_too() {
     let seconds = advice["settings"][1]["detects_in"].as_f64().unwrap();
     assert!(seconds < 10.0, "{advice}");
 }
+
+#[test]
+fn a_sweep_warns_of_values_that_take_no_effect() {
+    let line = "sweep calm --nodes 3 --seeds 0..1 --set config.detection_time=5s \
+                --vary config.suspicion_mult=20,30";
+    let output = serf_sim(directory().path(), &Vec::from_iter(line.split(' ')));
+    let said = text(&output.stderr);
+    assert!(said.contains("suspicion_mult=30 has no effect"), "{said}");
+}
