@@ -83,3 +83,11 @@ fn the_gate_judges_the_figures_of_sides() {
         "{errors}"
     );
 }
+
+#[test]
+fn a_split_with_a_backlog_takes_time_to_heal() {
+    let command = "bench faults --nodes 10 --shapes backlog --set work=[] --json";
+    let output = serf_sim(directory().path(), &Vec::from_iter(command.split(' ')));
+    let rows: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(rows[0]["healed_after"].as_f64() > Some(0.0), "{rows:?}");
+}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serf_sim::scenario::model::{Fault, Message, Model, Shape, Work, Writes};
-use serf_sim::scenario::{Event, Flap, Links, Narrow, Nodes, Query, Share, Span, Times};
+use serf_sim::scenario::{Event, Flap, Links, Nodes, Query, Share, Span, Times};
 
 pub(in crate::bench) const NAMES: [&str; 22] = [
     "calm",
@@ -50,6 +50,12 @@ lasts = "1m"
 cluster = { nodes = 1, joined = true }
 hosts = { bytes_per_second = 12500000, per_input = "100us", per_kilobyte = "100us" }
 "#;
+
+/// These belong to the hosts, because the time to heal counts from the end of the last fault.
+const THIN_UPLINKS: &[(&str, &str)] = &[
+    ("hosts.bytes_per_second", "125000"),
+    ("hosts.send_buffer", "64000"),
+];
 
 pub(super) struct Case {
     faults: Vec<Fault>,
@@ -126,7 +132,8 @@ impl Case {
     }
 
     pub(super) fn model(&self, nodes: usize) -> Model {
-        let mut model = Model::parse_with(BASE, &[]).expect("the base is valid");
+        let hosts = if self.has_backlog { THIN_UPLINKS } else { &[] };
+        let mut model = Model::parse_with(BASE, hosts).expect("the base is valid");
         model.cluster.nodes = nodes;
         model.lasts = seconds(START + self.seconds + AFTERMATH);
         model.work = self.work(nodes);
@@ -134,18 +141,6 @@ impl Case {
         for fault in &mut model.faults {
             fault.at = seconds(START);
             fault.lasts = Some(seconds(self.seconds));
-        }
-        if self.has_backlog {
-            model.faults.push(Fault {
-                at: seconds(1),
-                lasts: Some(seconds(self.seconds + AFTERMATH)),
-                narrow: Some(Narrow {
-                    nodes: Nodes::All,
-                    bytes_per_second: 125_000,
-                    queue: 64_000,
-                }),
-                ..Fault::default()
-            });
         }
         model
     }
