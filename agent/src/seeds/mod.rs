@@ -5,9 +5,12 @@
 mod resolver;
 mod srv;
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
 use std::time::Duration;
+
+use tokio::net::lookup_host;
 
 use crate::sync::lock;
 use crate::{shell, text};
@@ -130,13 +133,35 @@ impl SeedGroup {
     pub(crate) fn addresses(&self) -> Vec<String> {
         lock(&self.addresses).clone()
     }
+
+    /// Resolves the addresses, and leaves out those whose lookup fails.
+    pub(crate) async fn resolve(&self, default_port: u16) -> BTreeSet<SocketAddr> {
+        let mut resolved = BTreeSet::new();
+        for seed in self.addresses() {
+            let address = without_node_name(&seed);
+            let host = address.trim_matches(['[', ']']);
+            let has_port = host.contains(':') && host.parse::<IpAddr>().is_err();
+            if has_port {
+                let found = lookup_host(text::without_brackets(address).to_string()).await;
+                resolved.extend(found.into_iter().flatten());
+            } else {
+                let found = lookup_host((host, default_port)).await;
+                resolved.extend(found.into_iter().flatten());
+            }
+        }
+        resolved
+    }
+}
+
+/// Returns the address of a seed that may be written as `NODE/ADDRESS`.
+fn without_node_name(seed: &str) -> &str {
+    seed.split_once('/')
+        .map_or(seed, |(_node, address)| address)
 }
 
 /// Returns whether a seed is a well-formed host name.
 fn needs_lookup(seed: &str) -> bool {
-    let address = seed
-        .split_once('/')
-        .map_or(seed, |(_node, address)| address);
+    let address = without_node_name(seed);
     let is_ip = text::without_brackets(address)
         .parse::<SocketAddr>()
         .is_ok()

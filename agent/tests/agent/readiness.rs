@@ -61,6 +61,22 @@ fn new_agents_with_a_wrong_key_are_not_ready_by_joining_each_other() {
 }
 
 #[test]
+fn seeds_that_refuse_the_key_after_a_join_has_ended_still_count() {
+    let scratch = Scratch::new("ready");
+    let old = ["a", "b"].map(|name| start(name, &["-encrypt=AAAAAAAAAAAAAAAAAAAAAA=="]));
+    let wrong_key = "-encrypt=BBBBBBBBBBBBBBBBBBBBBA==";
+    let peer = start("c", &[wrong_key]);
+    // This profile gives a seed 30 s to answer.
+    let agent = start("d", &[wrong_key, "-profile=wan", &seeds_in(&scratch)]);
+    old.iter().for_each(|seed| seed.process.signal("STOP"));
+    let seeds = format!("{} b/{}:7946 {}", old[0].ip, old[1].ip, peer.ip);
+    scratch.write("seeds", &seeds);
+    agent.process.wait_for("Join completed");
+    old.iter().for_each(|seed| seed.process.signal("CONT"));
+    wait_for_reason(&agent, "other-cluster");
+}
+
+#[test]
 fn a_hanging_seed_command_delays_no_other_seed() {
     let seed = Agent::start(Which::Ours, "seed", &[]);
     // It ends when the agent has gone and its output is closed.

@@ -153,6 +153,10 @@ impl Joiner {
         loop {
             // The other groups report meanwhile.
             sleep(self.retry_join.interval).await;
+            if self.is_settled(index).await && self.may_be_outnumbered(index).await {
+                // Only its evidence matters: the agent has joined some peer.
+                let _ = self.attempt(index, Wait::All).await;
+            }
             if self.is_settled(index).await {
                 return Ok(());
             }
@@ -177,6 +181,21 @@ impl Joiner {
         }
         // The node redials these addresses, and no lookup can change what they show.
         self.groups[index].is_literal() && !readiness.is_outnumbered(alive)
+    }
+
+    /// Returns whether the group has enough seeds outside this agent's cluster to be a larger one. A join
+    /// ends soon after its first answer, so it misses the refusals of seeds that are busy or far away.
+    async fn may_be_outnumbered(&self, index: usize) -> bool {
+        let node = &self.agent.handle;
+        let own = node.advertise_addr();
+        let mut strangers = self.groups[index].resolve(own.port()).await;
+        // A member's name may also have an address of the other family.
+        strangers.retain(|seed| seed.is_ipv4() == own.is_ipv4());
+        for member in node.members().await.unwrap_or_default() {
+            strangers.remove(&member.addr());
+        }
+        let alive = self.alive().await;
+        alive > 1 && strangers.len() >= alive
     }
 
     /// Makes one attempt for `retry_join`, and logs its outcome. Fails if the agent has to exit.
@@ -257,7 +276,8 @@ impl Joiner {
             self.publish_seeds().await;
             let joined = outcome?;
             // Seeds of another cluster have to be counted, which takes the answers of all.
-            if evidence::foreign_seeds(&joined.failed).is_empty() {
+            let was_outnumbered = self.agent.readiness.is_outnumbered(self.alive().await);
+            if !was_outnumbered && evidence::foreign_seeds(&joined.failed).is_empty() {
                 return Ok(joined);
             }
         }
