@@ -167,11 +167,16 @@ async fn rotate(remote: &Remote, format: Format) -> Result<ExitCode, Failure> {
         removed,
         kept,
         absent,
+        unchecked,
     } = rotated.map_err(failed_unless_known("Error rotating key"))?;
     if format == Format::Json {
-        say_json(
-            &json!({ "members": members, "removed": removed, "kept": kept, "absent": absent }),
-        );
+        say_json(&json!({
+            "members": members,
+            "removed": removed,
+            "kept": kept,
+            "absent": absent,
+            "unchecked": unchecked,
+        }));
         return Ok(ExitCode::SUCCESS);
     }
     say(format_args!(
@@ -184,6 +189,13 @@ async fn rotate(remote: &Remote, format: Format) -> Result<ExitCode, Failure> {
         };
         say(format_args!(
             "    Old keys kept until a later rotation: {kept}, because {reason}"
+        ));
+    }
+    if !unchecked.is_empty() {
+        complain(format_args!(
+            "Warning: these members did not say whether they have a keyring file. Without one, they \
+             lose the new key at a restart: {}",
+            crate::text::list(&unchecked)
         ));
     }
     Ok(ExitCode::SUCCESS)

@@ -32,7 +32,7 @@ pub(crate) use survey::{Effort, survey};
 /// The first release that answers the query, and expects connections without a message.
 const REPORTS_SINCE: [u32; 3] = [0, 1, 5];
 
-fn is_recent_release(member: &Member) -> bool {
+pub(crate) fn is_recent_release(member: &Member) -> bool {
     let release = member.release();
     let numbers: Result<Vec<u32>, _> = release.split('.').map(str::parse).collect();
     numbers.is_ok_and(|numbers| numbers.as_slice() >= REPORTS_SINCE.as_slice())

@@ -1,5 +1,8 @@
 //! `serf keys -rotate`.
 
+use serf_core::keyring::{Key, Keyring};
+use serf_tokio::{Event, Options};
+
 use crate::conditions::{wait_for_condition, wait_for_end};
 use crate::support::{
     Agent, Scratch, Which, eventually, fresh_ip, reference_is_installed, stderr, stdout,
@@ -150,6 +153,47 @@ fn nothing_changes_if_a_member_would_restart_with_the_old_key() {
         "{text}"
     );
     assert_eq!(a.keys(), [OLD]);
+}
+
+/// Rotates beside an embedded node, which only acknowledges the survey, except for this response to the
+/// second one.
+async fn rotate_beside_a_node(response: Option<&'static str>) -> Result<String, String> {
+    let host = Host::start(Which::Ours, "a", None);
+    let options = Options::new("node")
+        .bind(format!("{}:7946", fresh_ip()))
+        .keyring(Keyring::new(Key::from_base64(OLD).unwrap()));
+    let (node, mut events) = serf_tokio::bind_with_events(options).await.unwrap();
+    node.join(&[host.agent.ip.to_string()]).await.unwrap();
+    tokio::spawn(async move {
+        let mut responses = [None, response].into_iter();
+        while let Some(event) = events.next().await {
+            if let Ok(Event::Query(query)) = event
+                && let Some(response) = responses.next().flatten()
+            {
+                node.respond(query.key, response.as_bytes()).await.unwrap();
+            }
+        }
+    });
+    let rotation = tokio::task::spawn_blocking(move || {
+        let members = [("a", "alive"), ("node", "alive")];
+        host.agent.wait_for_members(&members);
+        host.try_rotate()
+    });
+    rotation.await.unwrap()
+}
+
+#[tokio::test]
+async fn a_member_whose_response_to_the_survey_is_lost_is_asked_again() {
+    let response = r#"{"absence": {}, "saves_keys": false}"#;
+    let text = rotate_beside_a_node(Some(response)).await.unwrap_err();
+    assert!(text.contains("no keyring_file"), "{text}");
+}
+
+#[tokio::test]
+async fn a_member_that_never_responds_to_the_survey_is_named() {
+    let text = rotate_beside_a_node(None).await.unwrap();
+    assert!(text.contains("Old keys removed: 1"), "{text}");
+    assert!(text.contains("at a restart: node"), "{text}");
 }
 
 #[test]

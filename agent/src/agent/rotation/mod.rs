@@ -160,10 +160,11 @@ impl steps::Cluster for RealCluster<'_> {
         report.map_err(|error| refusal::of_call(&error))
     }
 
-    async fn survey(&mut self) -> Result<Absence, String> {
-        let mut absence = survey::ask(&self.0.node).await?;
-        absence.merge(self.0.absence().await.map_err(|error| error.to_string())?);
-        Ok(absence)
+    async fn survey(&mut self) -> Result<survey::Survey, String> {
+        let mut survey = survey::ask(&self.0.node).await?;
+        let own = self.0.absence().await.map_err(|error| error.to_string())?;
+        survey.absence.merge(own);
+        Ok(survey)
     }
 }
 

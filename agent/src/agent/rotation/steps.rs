@@ -5,9 +5,10 @@
 //! return with any of them.
 
 use serf_core::keyring::{Key, Keyring};
-use serf_core::{KeyOperation, KeyReport, Member, Status};
+use serf_core::{KeyOperation, KeyReport, Member, Name, Status};
 
 use super::roster::Absence;
+use super::survey::Survey;
 use crate::rpc::protocol::RotateKeyResponse;
 use crate::text;
 
@@ -24,7 +25,7 @@ pub(super) trait Cluster {
     async fn keyring(&mut self) -> Result<Keyring, String>;
     async fn operate(&mut self, operation: KeyOperation) -> Result<KeyReport, String>;
     /// Finds out who is absent. Fails if a member cannot keep a new key.
-    async fn survey(&mut self) -> Result<Absence, String>;
+    async fn survey(&mut self) -> Result<Survey, String>;
 }
 
 /// Makes `new` the primary key. The error is a message for the operator.
@@ -35,6 +36,7 @@ pub(super) async fn rotate(
     let mut run = Run {
         cluster,
         absence: Absence::default(),
+        unchecked: Vec::new(),
     };
     let (own, before) = run.prepare().await.map_err(unchanged)?;
     if let Err(why) = run.step(KeyOperation::Install(new.clone())).await {
@@ -78,6 +80,7 @@ pub(super) async fn rotate(
         removed: (old.len() - kept) as u64,
         kept: kept as u64,
         absent: run.absence.members.iter().cloned().collect(),
+        unchecked: run.unchecked.clone(),
     };
     for key in old.drain(kept..) {
         let removed = run.step(KeyOperation::Remove(key)).await;
@@ -94,6 +97,8 @@ struct Run<'a, C> {
     cluster: &'a mut C,
     /// Grows by the members that are absent during any step.
     absence: Absence,
+    /// The live members that have not said whether they save their keys.
+    unchecked: Vec<String>,
 }
 
 impl<C: Cluster> Run<'_, C> {
@@ -115,7 +120,9 @@ impl<C: Cluster> Run<'_, C> {
             ));
         }
         let listed = self.list().await?;
-        self.absence.merge(self.cluster.survey().await?);
+        let survey = self.cluster.survey().await?;
+        self.absence.merge(survey.absence);
+        self.unchecked = survey.unchecked.iter().map(Name::to_string).collect();
         let own = self.cluster.keyring().await?;
         if own.keys().len() > MAX_KEPT && self.absence.rotations_missed >= MAX_KEPT {
             return Err(format!(

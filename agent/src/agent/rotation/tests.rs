@@ -8,8 +8,9 @@ use serf_core::keyring::{Key, Keyring};
 use serf_core::{Config, Event, Instant, KeyOperation, KeyReport, Member, Node, Outcome, Params};
 use serf_sim::{Cut, World};
 
-use super::roster::{Absence, MEMORY, Roster};
+use super::roster::{MEMORY, Roster};
 use super::steps::{self, Cluster, MAX_KEPT};
+use super::survey::Survey;
 use crate::rpc::protocol::RotateKeyResponse;
 
 /// More than a key operation takes in these clusters.
@@ -167,10 +168,13 @@ impl Cluster for Simulated {
         }
     }
 
-    async fn survey(&mut self) -> Result<Absence, String> {
+    async fn survey(&mut self) -> Result<Survey, String> {
         let members = self.members().await?;
         let now = self.now();
-        Ok(self.rosters[self.at].absence(&members, now))
+        let absence = self.rosters[self.at].absence(&members, now);
+        let mut survey = Survey::default();
+        survey.absence.merge(absence);
+        Ok(survey)
     }
 }
 

@@ -39,6 +39,8 @@ records! {
         "Kept" => kept: u64,
         /// The members that have failed or left, and so lack the new key.
         "Absent" => absent: Vec<String>,
+        /// The members that have the new key, but have not said whether they keep it across a restart.
+        "Unchecked" => unchecked: Vec<String>,
     }
 }
 
