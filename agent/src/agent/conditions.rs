@@ -9,6 +9,7 @@ use serf_core::{Name, PeerPath, Side};
 use serf_tokio::{Stats, Stopped};
 
 use super::Agent;
+use super::health::detour_paths;
 use crate::rpc::protocol::Happening;
 use crate::sync::lock;
 use crate::text;
@@ -156,11 +157,11 @@ fn cut_off(stats: &Stats) -> Option<Condition> {
 }
 
 fn detoured(stats: &Stats) -> Option<Condition> {
-    let mut members = Vec::new();
+    let detours = stats.reachability.detours.iter();
+    let members: Vec<_> = detours.map(|detour| detour.member.to_string()).collect();
     let mut relays = BTreeSet::new();
-    for detour in &stats.reachability.detours {
-        members.push(detour.member.to_string());
-        if let PeerPath::Relay(relay) = &detour.path {
+    for path in detour_paths(stats) {
+        if let PeerPath::Relay(relay) = path {
             relays.insert(relay);
         }
     }

@@ -7,6 +7,7 @@ use serf_tokio::Stopped;
 use tokio::sync::Mutex;
 
 use super::Agent;
+use super::health::UNWELL;
 use crate::reachability::{Effort, LocalView, survey};
 use crate::rpc::protocol::ReachabilityResponse;
 use crate::sync::lock;
@@ -85,6 +86,10 @@ impl Agent {
         }
         let conditions = self.conditions_that_no_report_shows(&stats);
         problems.extend(conditions.map(|condition| condition.sentence()));
+        // After a short outage of its own link, this is the only sign. `/healthz` calls it `slow`.
+        if lost.is_empty() && stats.health_score >= UNWELL {
+            problems.push("This agent's recent probes were late or unanswered.".to_owned());
+        }
         Ok(LocalView { lost, problems })
     }
 }

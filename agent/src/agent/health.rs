@@ -23,7 +23,7 @@ const KEPT: usize = 256;
 const ONE_WAY_PROBES: usize = 3;
 
 /// The local health score from which the node is degraded: half of the maximum.
-const UNWELL: u8 = 4;
+pub(super) const UNWELL: u8 = 4;
 
 pub(super) const LEAVING: &str = "leaving: the node is leaving the cluster or stopping";
 pub(super) const CANNOT_DECRYPT: &str =
@@ -140,8 +140,7 @@ impl Signs {
     pub(crate) fn judge(&self, stats: &Stats, leaving: bool) -> Health {
         let lost = *lock(&self.lost_events);
         let lost = is_recent(lost).then(|| "events-missed: the log has the details".to_owned());
-        let detours = stats.reachability.detours.iter();
-        let paths: Vec<_> = detours.map(|detour| &detour.path).collect();
+        let paths = detour_paths(stats);
         judge(&State {
             alive: stats.alive,
             failed: stats.failed,
@@ -152,6 +151,21 @@ impl Signs {
         })
         .warning(lost)
     }
+}
+
+/// Returns how each detour gets around its fault. If only a stream reaches the relay, the stream does that.
+pub(super) fn detour_paths(stats: &Stats) -> Vec<&PeerPath> {
+    let detours = &stats.reachability.detours;
+    let over_streams: BTreeSet<_> = detours
+        .iter()
+        .filter(|detour| detour.path == PeerPath::Stream)
+        .map(|detour| &detour.member)
+        .collect();
+    let paths = detours.iter().map(|detour| match &detour.path {
+        PeerPath::Relay(relay) if over_streams.contains(relay) => &PeerPath::Stream,
+        path => path,
+    });
+    paths.collect()
 }
 
 /// What health depends on.

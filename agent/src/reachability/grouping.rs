@@ -191,9 +191,14 @@ impl Grouping {
             statements += 1;
         }
         let reached = self.groups.iter().map(|group| group.reached).sum();
+        // A group that is mostly lost does not explain why some of its members are reached. Otherwise every
+        // grouping would fit the view of a small minority.
+        let mostly_reached = |group: &&Group| 2 * group.reached >= group.members.len();
+        let intact = self.groups.iter().filter(mostly_reached);
+        let explained = intact.map(|group| group.reached).sum();
         for group in &self.groups {
             if group.reached < group.members.len() {
-                affected += pairs(reached, group.members.len() - group.reached);
+                affected += pairs(explained, group.members.len() - group.reached);
                 spanned += pairs(reached, group.members.len());
                 statements += 1;
             }

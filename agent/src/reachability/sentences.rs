@@ -208,13 +208,22 @@ impl Writer<'_> {
     }
 
     fn broken_since(&self, paths: &[Path]) -> String {
-        self.since(paths.iter().map(|path| path.age).max().unwrap_or_default())
+        // A report does not say since when a peer has been listed as failed.
+        let dated = paths.iter().filter(|path| path.udp != Udp::Failed);
+        let oldest = dated.map(|path| path.age).max();
+        oldest.map(|age| self.since(age)).unwrap_or_default()
     }
 
     fn consequence(&self, paths: &[Path]) -> String {
+        let streams = paths.iter().filter(|path| path.udp == Udp::Stream);
+        let streams: BTreeSet<_> = streams.map(|path| (path.from, path.to)).collect();
         let mut relays = BTreeSet::new();
         for path in paths {
-            if let Udp::Via(Some(relay)) = path.udp {
+            // If either leg takes a stream, that is the way around the fault, and not the relay.
+            if let Udp::Via(Some(relay)) = path.udp
+                && !streams.contains(&(path.from, relay))
+                && !streams.contains(&(relay, path.to))
+            {
                 relays.insert(relay);
             }
         }

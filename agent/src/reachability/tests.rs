@@ -132,6 +132,32 @@ fn a_fault_of_single_members_is_not_blamed_on_their_groups() {
 }
 
 #[test]
+fn a_fault_whose_start_no_member_reports_gets_no_time() {
+    let response = explain(cluster(30, 3), |low, high| {
+        ((low, high) == (0, 15)).then_some((Udp::Failed, false))
+    });
+    assert_eq!(
+        response.summary,
+        "n000 cannot reach n015 over UDP; some of them list the others as failed."
+    );
+}
+
+#[test]
+fn a_relay_beyond_a_stream_is_not_named_as_the_way_around() {
+    let paths = [(1, Udp::Stream), (2, Udp::Via(name(1).to_string()))];
+    let paths = Vec::from(paths.map(|(peer, udp)| BrokenPath {
+        peer: name(peer).to_string(),
+        udp,
+        lacks_tcp: false,
+        seconds: 0,
+    }));
+    let reports = BTreeMap::from([(name(0), Report { paths })]);
+    let evidence = Evidence::new(cluster(3, 1), &reports, LocalView::default());
+    let summary = super::explain(&evidence, jiff::Timestamp::UNIX_EPOCH).summary;
+    assert!(summary.ends_with("traffic goes over TCP."), "{summary}");
+}
+
+#[test]
 fn samples_from_a_thousand_members_give_one_sentence_and_a_small_matrix() {
     let response = explain(cluster(1000, 50), |low, high| {
         (low < 20 && high >= 20).then_some((Udp::Stream, false))
@@ -185,6 +211,21 @@ fn only_a_majority_says_that_the_others_are_down() {
     );
     assert!(without(6, Contact::Silent).summary.contains("cannot tell"));
     assert_eq!(without(11, Contact::Silent).problems.len(), 1);
+}
+
+#[test]
+fn a_small_minority_blames_no_group_that_cuts_across_the_sides() {
+    let mut peers = cluster(40, 2);
+    for peer in &mut peers[3..] {
+        peer.contact = Contact::Failed;
+    }
+    assert_eq!(
+        matrix(&explain(peers, |_, _| None)),
+        [
+            "n000, n001 and n002: ok no-answer",
+            "n003, n004, n005 and 34 more: unknown unknown"
+        ]
+    );
 }
 
 #[test]

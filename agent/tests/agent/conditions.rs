@@ -59,6 +59,20 @@ fn a_minority_says_that_it_cannot_tell_who_has_failed() {
 }
 
 #[test]
+fn an_agent_that_is_slow_says_so_in_its_explanation() {
+    let agent = start("a", &["-set=detection_time=10m"]);
+    let peer = start("b", &[&format!("-join={}", agent.ip)]);
+    agent.wait_for_members(&[("a", "alive"), ("b", "alive")]);
+    peer.process.signal("STOP");
+    eventually("the explanation", || {
+        let text = ask(&agent, "GET", "/v1/reachability", &[]).1;
+        let is_told = text.contains("probes were late or unanswered");
+        is_told.then_some(()).ok_or(text)
+    });
+    assert!(ask(&agent, "GET", "/healthz", &[]).1.contains("slow: "));
+}
+
+#[test]
 fn a_balancer_lists_only_the_live_backends_that_it_can_connect_to() {
     let lb = start("lb", &["-set=verify_backends=true"]);
     let join = format!("-join={}", lb.ip);

@@ -85,4 +85,15 @@ fn in_a_namespace() {
     }
     // Streams keep both alive.
     alpha.wait_for_members(&both);
+
+    // A host without UDP stays degraded if one peer relays for it at the far end of a stream.
+    let to_beta = "-A INPUT -p udp -d 127.0.0.2 -j DROP";
+    system("iptables", &to_beta.split(' ').collect::<Vec<_>>());
+    let _gamma = start("gamma", Ipv4Addr::new(127, 0, 0, 3), &["-join=127.0.0.1"]);
+    eventually("detours to both peers", || {
+        let answer = health(b);
+        let told = answer.contains("udp-one-way: 2 members")
+            && answer.contains("alpha, gamma directly over UDP; Serf's traffic goes over TCP");
+        told.then_some(()).ok_or(answer)
+    });
 }
