@@ -49,6 +49,10 @@ spec:
   replicas: 3
   # A pod is ready alone while DNS names no other. A rollout must give a stale answer time to expire.
   minReadySeconds: 15
+  # One new pod at a time. Several that cannot reach the old ones would join each other, become ready,
+  # and replace the pods that hold the cluster's state.
+  strategy:
+    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   selector:
     matchLabels:
       app.kubernetes.io/name: serf
