@@ -1,9 +1,7 @@
 # Three agents that find each other by the name of their service.
 #
 #   packaging/image                       # or `docker compose build`
-#   mkdir -m 700 ~/.serf                  # the directory protects the key, because the image's user must read the file
-#   export SERF_KEY_FILE=~/.serf/key
-#   serf keygen >"$SERF_KEY_FILE" && chmod 644 "$SERF_KEY_FILE"
+#   export SERF_KEY=$(serf keygen)
 #   docker compose -f packaging/container/compose.yaml up -d
 #   docker compose -f packaging/container/compose.yaml exec serf serf members
 name: serf
@@ -20,13 +18,11 @@ services:
     environment:
       SERF_SET_RETRY_JOIN: serf
       SERF_SET_RETRY_INTERVAL: 5s
-      # Handlers would inherit a key in a variable. An empty file stops the agent.
-      SERF_SET_ENCRYPT_KEY_FILE: /run/secrets/key
+      SERF_SET_ENCRYPT_KEY: ${SERF_KEY:?set it to the output of serf keygen}
       # A new container has a new name, so a departed one never returns.
       SERF_SET_FORGET_AFTER: 1m
       SERF_SET_HTTP_ADDR: 0.0.0.0:7374
       SERF_SET_HTTP_HOSTS: serf
-    secrets: [key]
     ports:
       # Each replica gets a free port of the host; `docker compose ps` lists them.
       - 127.0.0.1::7374
@@ -39,7 +35,3 @@ services:
     # Docker's 10 s would end an agent that has waited for its handlers before it could leave.
     stop_grace_period: 20s
     restart: unless-stopped
-
-secrets:
-  key:
-    file: ${SERF_KEY_FILE:?set it to the path of a file with the output of serf keygen}

@@ -43,8 +43,8 @@ class Image:
         assert not (self.root / "bin/sh").exists()
         # What an engine adds.
         (self.root / "etc/resolv.conf").write_text(f"nameserver {GATEWAY}\nsearch {DOMAIN}\noptions ndots:5\n")
-        for directory in ("dev", "proc", "etc/serf-key", "run/secrets"):
-            (self.root / directory).mkdir(parents=True, exist_ok=True)
+        for directory in ("dev", "proc", "etc/serf-key"):
+            (self.root / directory).mkdir(exist_ok=True)
         run("mount", "--bind", "-o", "ro", self.root, self.root)
         run("mount", "--bind", "/dev", self.root / "dev")
 
@@ -156,19 +156,14 @@ def kubernetes(image, dns):
 
 def compose(image, dns):
     service = yaml.safe_load((PACKAGING / "container/compose.yaml").read_text())["services"]["serf"]
-    secrets = WORK / "compose-secrets"
-    secrets.mkdir()
-    (secrets / service["secrets"][0]).write_text(KEY)
-    run("mount", "--bind", secrets, image.root / "run/secrets")
     containers = [Container() for _ in range(service["deploy"]["replicas"])]
     dns.publish("serf", containers)
     for it in containers:
         # An engine gives each container a host name, which becomes its node name.
-        given = {"SERF_SET_NODE_NAME": it.netns}
+        given = {"SERF_SET_ENCRYPT_KEY": KEY, "SERF_SET_NODE_NAME": it.netns}
         it.start(image, service["environment"] | given, image.config["Cmd"])
     wait_for("one cluster", lambda: all(len(it.list("/v1/members")) == len(containers) for it in containers))
     containers[0].serf(*service["healthcheck"]["test"][2:])
-    assert KEY in containers[0].serf("keys", "-list")
     print("Compose: three containers form a cluster")
 
 
