@@ -77,7 +77,8 @@ impl Model {
             return fail(&expected, format!("{down} do not: {names}"));
         }
         let has_views = world.hosts.iter().any(|host| host.is_reading());
-        if expect.converged_within.is_some() && !has_views {
+        // An audit has drawn its faults and its deadline, so that is no user's expectation.
+        if expect.converged_within.is_some() && !expect.audit && !has_views {
             let found =
                 "all nodes are down, paused or blocked at the end, so convergence is undecided";
             return fail("there are views to compare", found.to_owned());

@@ -326,18 +326,22 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Runs until `end`. Views that become wrong again have `bound` to agree, even beyond the end.
+    /// Runs until `end`. Views that become wrong again have `bound` to agree, even beyond the end. All relapses
+    /// share that time, or a cluster that flaps for ever would pass.
     fn stay_converged(&mut self, end: Duration, bound: Duration) -> Result<(), Failure> {
         let mut wrong_since = None;
+        let mut left = bound;
         while (self.passed() < end || wrong_since.is_some()) && !self.report.stopped {
-            let limit = wrong_since.map_or(end, |since| since + bound);
+            let limit = wrong_since.map_or(end, |since| since + left);
             self.until(limit.min(self.passed() + STEP))?;
             let truth = Truth::of(self.world);
             let (running, plausible) = truth.matching(self.world);
             // The sizes of the views are cheap to compare, and the end gets the full comparison.
             if running == plausible && (self.passed() < end || truth.is_shared(self.world)) {
-                wrong_since = None;
-            } else if *wrong_since.get_or_insert(self.passed()) + bound <= self.passed() {
+                if let Some(since) = wrong_since.take() {
+                    left = left.saturating_sub(self.passed() - since);
+                }
+            } else if *wrong_since.get_or_insert(self.passed()) + left <= self.passed() {
                 let expected = format!("all views agree within {bound:?} of the last fault");
                 let found = format!(
                     "they had agreed, but have been wrong again for {bound:?}: {}",

@@ -242,6 +242,11 @@ fn a_scenario_holds_every_write_to_its_deadline() {
     }
     let vacuous = failure(&[("expect.state_visible_within", "1m")]);
     assert!(vacuous.unwrap().starts_with("none could be judged"));
+    let unwitnessed = failure(&[
+        ("group", "[{ nodes = '1..', wires = 'memberlist' }]"),
+        ("work.0.state.nodes", "0"),
+    ]);
+    assert!(unwitnessed.unwrap().starts_with("none could be judged"));
 }
 
 /// Found by `explore`, seeds 670 and 890.

@@ -324,6 +324,18 @@ fn twelve_nodes(keys: &str) -> Report {
 }
 
 #[test]
+fn a_member_that_keeps_flapping_has_not_converged() {
+    let keys = "fault = [{ narrow = { nodes = 7, bytes_per_second = 60, queue = 600 } }]
+        expect.converged_within = '2m'";
+    let text = format!("lasts = '20m'\ncluster = {{ nodes = 12, joined = true }}\n{keys}");
+    let report = Trial::parse(&text).unwrap().run(0);
+    assert!(
+        report.to_string().contains("wrong again for 120s"),
+        "{report}"
+    );
+}
+
+#[test]
 fn neither_poor_health_nor_a_busy_uplink_postpones_the_deadline_for_convergence() {
     let isolated = "fault = [{ at = '5s', partition.side = 0 }]
         expect = { converged_within = '50s', recovers = true }";

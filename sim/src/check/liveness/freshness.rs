@@ -90,7 +90,9 @@ impl Freshness {
                 bail!("node {index} lacks node {writer}'s write of {key} after {deadline:?}");
             }
         }
-        Ok(true)
+        // In a cluster, the writer's own copy shows nothing.
+        let mut peers = world.nodes().filter(|(index, _)| *index != writer);
+        Ok(world.len() == 1 || peers.any(|(index, _)| witness(index)))
     }
 }
 
