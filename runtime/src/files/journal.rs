@@ -155,9 +155,12 @@ impl Files {
     }
 
     fn close(self) {
-        let synced = self.current.metadata().and_then(|it| match it.is_file() {
-            true => self.current.sync_all(),
-            false => Ok(()),
+        let synced = self.current.metadata().and_then(|metadata| {
+            if metadata.is_file() {
+                self.current.sync_all()
+            } else {
+                Ok(())
+            }
         });
         if let Err(error) = synced {
             self.report(&error);

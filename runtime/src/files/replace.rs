@@ -172,9 +172,10 @@ fn keep_permissions(old: &Path, new: &File) -> io::Result<()> {
         Ok(old) if old.is_file() => {
             keep_owner(&old, new);
             // Mounts with fixed permissions, such as SMB and FAT, refuse even this.
-            match new.metadata()?.permissions() == old.permissions() {
-                true => Ok(()),
-                false => new.set_permissions(old.permissions()),
+            if new.metadata()?.permissions() == old.permissions() {
+                Ok(())
+            } else {
+                new.set_permissions(old.permissions())
             }
         }
         Ok(_) => Ok(()),

@@ -67,9 +67,10 @@ pub fn json_text(bytes: &[u8]) -> Result<&str, NotJson> {
         NotJson::CodePage { line }
     })?;
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    match text.trim().is_empty() {
-        true => Err(NotJson::Empty),
-        false => Ok(text),
+    if text.trim().is_empty() {
+        Err(NotJson::Empty)
+    } else {
+        Ok(text)
     }
 }
 

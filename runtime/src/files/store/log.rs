@@ -70,10 +70,12 @@ impl Log {
             log.apply((table, key, Some(value)));
         }
         log.end = contents.end;
-        log.repair = match contents.is_cut_short {
-            true => Repair::Header,
-            false if bytes.len() as u64 > log.end => Repair::Truncate,
-            false => Repair::None,
+        log.repair = if contents.is_cut_short {
+            Repair::Header
+        } else if bytes.len() as u64 > log.end {
+            Repair::Truncate
+        } else {
+            Repair::None
         };
         Ok(log)
     }

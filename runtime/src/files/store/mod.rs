@@ -219,9 +219,10 @@ impl Store {
                 transaction.put(IMPORTED, suffix, checksum);
                 self.0.writer.push(transaction);
             }
-            match self.0.writer.commit() {
-                true => fs::remove_file(&path),
-                false => Ok(()),
+            if self.0.writer.commit() {
+                fs::remove_file(&path)
+            } else {
+                Ok(())
             }
         });
         if let Err(error) = imported

@@ -63,18 +63,20 @@ impl Operation {
 
 impl Model {
     fn check_handle(&self) -> io::Result<()> {
-        match self.stale {
-            true => Err(io::ErrorKind::StaleNetworkFileHandle.into()),
-            false => Ok(()),
+        if self.stale {
+            Err(io::ErrorKind::StaleNetworkFileHandle.into())
+        } else {
+            Ok(())
         }
     }
 
     fn step(&mut self) -> io::Result<()> {
         self.check_handle()?;
         self.operations += 1;
-        match self.failing.contains(&self.operations) {
-            true => Err(io::ErrorKind::StorageFull.into()),
-            false => Ok(()),
+        if self.failing.contains(&self.operations) {
+            Err(io::ErrorKind::StorageFull.into())
+        } else {
+            Ok(())
         }
     }
 
