@@ -196,7 +196,10 @@ impl<R: Runtime> EventLoop<R> {
             match self.driver.poll(&mut self.output) {
                 Io::Send { to } => self.send(to),
                 Io::Open { id, to } => self.streams.dial(id, to),
-                Io::Write { id } => self.streams.write(id, &self.output, &mut self.driver),
+                Io::Write { id } => {
+                    let bytes = std::mem::take(&mut self.output);
+                    self.streams.write(id, bytes, &mut self.driver);
+                }
                 Io::Close { id, abort } => self.streams.close(id, abort),
                 Io::Wait(deadline) => return Some(deadline),
                 Io::Stop => return None,

@@ -112,7 +112,7 @@ impl<R: Runtime> Streams<R> {
         self.open(id, Peer::Dialled(canonical(to)));
     }
 
-    pub(crate) fn write(&mut self, id: StreamId, bytes: &[u8], driver: &mut Driver) {
+    pub(crate) fn write(&mut self, id: StreamId, bytes: Vec<u8>, driver: &mut Driver) {
         let Some(stream) = self.open.get_mut(&id) else {
             return;
         };
@@ -127,7 +127,7 @@ impl<R: Runtime> Streams<R> {
             return;
         }
         // A task that has ended has reported why.
-        let _ = stream.writes.try_send(bytes.to_vec());
+        let _ = stream.writes.try_send(bytes);
     }
 
     pub(crate) fn close(&mut self, id: StreamId, abort: bool) {

@@ -17,8 +17,10 @@ use crate::platform::runtime::{
 use crate::platform::sockets::stream_failure;
 use crate::platform::tasks::ApplicationTask;
 
-/// The size of one read.
-const CHUNK: usize = 16 * 1024;
+/// The size of a stream's read buffer, which doubles whenever a read fills it. Most streams carry a ping, and the
+/// node need not copy a large message that arrives in one read.
+const MIN_READ: usize = 4 * 1024;
+const MAX_READ: usize = 128 * 1024;
 
 /// The backoff after a failed accept, which would repeat at once without free file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -182,14 +184,17 @@ async fn copy<R: Runtime>(
     write_timeout: Duration,
 ) -> io::Result<()> {
     let reading = async {
+        let mut buffer = vec![0; MIN_READ];
         loop {
-            let mut chunk = vec![0; CHUNK];
-            let len = socket.read(&mut chunk).await?;
+            let len = socket.read(&mut buffer).await?;
             if len == 0 {
                 context.report(Input::Stream(id, Report::Finished)).await;
                 return io::Result::Ok(());
             }
-            chunk.truncate(len);
+            let chunk = buffer[..len].to_vec();
+            if len == buffer.len() {
+                buffer.resize(MAX_READ.min(2 * len), 0);
+            }
             context.report(Input::Stream(id, Report::Data(chunk))).await;
         }
     };
