@@ -32,10 +32,16 @@ impl Node {
 
     #[inline]
     pub(super) fn checksums(&mut self) -> Checksums {
+        // Every probe comes here, and most clusters have no state.
+        let states = if self.states.is_in_use() {
+            self.states.state_digest(&self.members)
+        } else {
+            0
+        };
         let sums = [
             self.members_checksum().wrapping_add(self.meta_checksum()),
             self.events.log.checksum(),
-            self.states.state_digest(&self.members).into(),
+            states.into(),
             self.events.gossiped.checksum(),
             self.states.cluster().map_or(0, |it| it.checksum()),
         ];

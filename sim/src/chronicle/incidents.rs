@@ -178,6 +178,10 @@ impl Incidents {
     /// Called when a node has drained its actions. A suspicion after a tick comes from a failed
     /// probe, and one after an input from a peer's push/pull state.
     pub(super) fn waits(&mut self, ticked: bool) {
+        // This runs after every input, and nearly always has nothing to do.
+        if self.fresh.is_empty() {
+            return;
+        }
         for (member, incarnation, excuse, mut accusation) in mem::take(&mut self.fresh) {
             if !ticked {
                 accusation.probe = None;

@@ -360,6 +360,9 @@ impl Network {
     /// Returns each node's group. Two nodes share a group if and only if no partition distinguishes
     /// them.
     pub(crate) fn groups(&self, nodes: usize) -> Vec<usize> {
+        if self.cuts.is_empty() {
+            return vec![0; nodes];
+        }
         let mut seen = BTreeMap::new();
         (0..nodes)
             .map(|node| {

@@ -317,13 +317,18 @@ impl Run<'_> {
     fn until(&mut self, end: Duration) -> Result<(), Failure> {
         while self.passed() < end && !self.report.stopped {
             self.step(STEP.min(end - self.passed()))?;
-            let converged = self.report.converged_after.is_some();
-            if converged && !Truth::of(self.world).numbers_match(self.world) {
-                *count(self.report, WRONG_AGAIN) += 1;
+            if self.report.converged_after.is_some() {
+                self.count_relapse(&Truth::of(self.world));
             }
             self.report_progress();
         }
         Ok(())
+    }
+
+    fn count_relapse(&mut self, truth: &Truth) {
+        if !truth.numbers_match(self.world) {
+            *count(self.report, WRONG_AGAIN) += 1;
+        }
     }
 
     /// Runs until `end`. Views that become wrong again have `bound` to agree, even beyond the end. All relapses
@@ -333,9 +338,13 @@ impl Run<'_> {
         let mut left = bound;
         while (self.passed() < end || wrong_since.is_some()) && !self.report.stopped {
             let limit = wrong_since.map_or(end, |since| since + left);
-            self.until(limit.min(self.passed() + STEP))?;
+            self.step(STEP.min(limit.saturating_sub(self.passed())))?;
             let truth = Truth::of(self.world);
             let (running, plausible) = truth.matching(self.world);
+            if running != plausible {
+                self.count_relapse(&truth);
+            }
+            self.report_progress();
             // The sizes of the views are cheap to compare, and the end gets the full comparison.
             if running == plausible && (self.passed() < end || truth.is_shared(self.world)) {
                 if let Some(since) = wrong_since.take() {
