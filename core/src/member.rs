@@ -60,6 +60,11 @@ pub struct Profile {
 }
 
 impl Profile {
+    /// Returns `true` if two members have the same `region` tag, or none.
+    pub(crate) const fn shares_region(&self, other: &Self) -> bool {
+        (self.position ^ other.position) >> ADDRESS_BITS == 0
+    }
+
     pub(crate) fn new(name: Name, addr: SocketAddr, versions: Versions, meta: &[u8]) -> Self {
         let id = name_hash((&name).into());
         Self {

@@ -172,4 +172,4 @@ fn a_recorded_run_repeats_action_by_action() {
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 
-const EXPECTED: u64 = 0x33cc_6cf2_e801_31d5;
+const EXPECTED: u64 = 0xa1e2_49a3_d9ae_d3b4;

@@ -33,7 +33,7 @@ use self::codec::Update;
 pub(crate) use self::pace::longest_pause;
 pub(crate) use self::queue::Changes;
 use self::relay::Relay;
-use self::reporter::{Reporter, Unreported};
+use self::reporter::{Reporter, Unreported, busy_time};
 use self::roots::Roots;
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
@@ -43,7 +43,7 @@ use crate::gossip::Gossip;
 use crate::member::Slot;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::{Members, Source};
-use crate::time::Instant;
+use crate::time::{Instant, nanos};
 
 /// Up to this many live members, one gossip packet holds an update about each.
 pub(crate) const SMALL_CLUSTER: usize = 32;
@@ -53,10 +53,6 @@ const MEMBERS_PER_UNBATCHED: usize = 16;
 
 /// Gossip intervals without member repair after a large batch. More batches usually follow.
 const SETTLING_INTERVALS: u32 = 2;
-
-/// The reports that a root's socket holds, and the mean time between further ones.
-const REPORT_BURST: usize = 512;
-const REPORT_SPACING: Duration = Duration::from_micros(250);
 
 /// Returns why this node gossips its updates, or `None` if it uses batches.
 #[inline]
@@ -82,6 +78,8 @@ pub(crate) fn gossip_reason(members: &Members, cx: &Cx) -> Option<GossipReason> 
 pub(crate) struct Batcher {
     /// Until then, member checksums may differ only because updates are in flight.
     unsettled_until: Instant,
+    /// Until then, members take turns to refute.
+    refuting_until: Instant,
     roots: Roots,
     reporter: Reporter,
     relay: Relay,
@@ -110,15 +108,36 @@ impl Batcher {
         self.reporter.unsent.hold(time, cx);
     }
 
-    /// Delays the report of a refutation that a batch of this many `updates` has caused. Thousands of members may
-    /// refute with this one, and would overload each root in turn, so that all of those broadcast the same updates.
-    pub(crate) fn stagger(&mut self, updates: usize, cx: &Cx) {
-        let turns = updates.saturating_sub(REPORT_BURST) as u32;
-        if let Some(turn) = (cx.id() as u32).checked_rem(turns) {
-            self.reporter.unsent.hold(REPORT_SPACING * turn, cx);
-            self.reporter.patient_until =
-                cx.now + REPORT_SPACING * turns + cx.params.probe_interval;
+    /// Handles a report or a batch that asks this many members to refute, perhaps including this node.
+    ///
+    /// Thousands would overload each root in turn, so that all of those broadcast the same updates. They therefore take
+    /// turns, and stay with their root meanwhile.
+    pub(crate) fn on_accusations(&mut self, count: usize, has_refuted: bool, cx: &Cx) {
+        let busy = busy_time(count);
+        let Some(turn) = cx.id().checked_rem(nanos(busy)) else {
+            return;
+        };
+        if has_refuted {
+            self.reporter.unsent.hold(Duration::from_nanos(turn), cx);
+            self.reporter.be_patient(busy, cx);
         }
+        if !self.awaits_refutations(cx) {
+            self.refuting_until = cx.now + busy + cx.params.gossip_interval * SETTLING_INTERVALS;
+            // The next redial then merges the sides.
+            self.unsettled_until = self.refuting_until + cx.params.probe_interval;
+        }
+    }
+
+    /// Returns `true` while members take turns to refute. A redial would ask those that wait again, and merge the
+    /// sides piece by piece, so that each gets the batches of both.
+    pub(crate) fn awaits_refutations(&self, cx: &Cx) -> bool {
+        cx.now < self.refuting_until
+    }
+
+    /// Returns `true` until the batches that follow those refutations have had time to arrive.
+    pub(crate) fn is_merging(&self, cx: &Cx) -> bool {
+        let end = self.refuting_until + cx.params.probe_interval * 2;
+        self.refuting_until > Instant::ZERO && cx.now < end.min(self.unsettled_until)
     }
 
     /// Returns `true` if this node has updates that have not come back in a batch.

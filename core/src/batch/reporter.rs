@@ -5,6 +5,7 @@
 
 use alloc::vec::Vec;
 use core::mem;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -29,12 +30,21 @@ use crate::time::Instant;
 /// these does, the cluster has the update.
 const MAX_ROOTS: usize = 3;
 
+/// The updates that a root's socket holds, and the time that it gets for each further one.
+const UPDATE_BURST: usize = 512;
+const TIME_PER_UPDATE: Duration = Duration::from_micros(250);
+
+/// Returns for how long this many updates keep a root busy. That is zero unless there are hundreds.
+pub(super) fn busy_time(updates: usize) -> Duration {
+    TIME_PER_UPDATE * updates.saturating_sub(UPDATE_BURST) as u32
+}
+
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Reporter {
     pub(super) unsent: Unsent,
     in_flight: Vec<InFlight>,
     /// Until then the root is expected to be busy, so no report goes to another.
-    pub(super) patient_until: Instant,
+    patient_until: Instant,
 }
 
 /// Updates that are sent together.
@@ -81,6 +91,14 @@ impl Reporter {
     #[inline]
     pub(super) fn is_idle(&self) -> bool {
         self.unsent.is_empty() && self.in_flight.is_empty()
+    }
+
+    /// Stays with the root, because it is expected to be `busy` for a time.
+    pub(super) fn be_patient(&mut self, busy: Duration, cx: &Cx) {
+        if !busy.is_zero() {
+            let until = cx.now + busy + cx.params.probe_interval;
+            self.patient_until = self.patient_until.max(until);
+        }
     }
 
     /// Stops reporting what an update in a batch covers.
@@ -160,6 +178,7 @@ impl Reporter {
             updates: &encoded.bytes,
         });
         tree.send(&Peer::member(root, cx), &payload, cx);
+        self.be_patient(busy_time(encoded.updates.len()), cx);
 
         let pause_at_root = match encoded.updates.values().all(|it| it.is_urgent) {
             true => cx.params.gossip_interval,

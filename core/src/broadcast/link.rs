@@ -257,14 +257,14 @@ impl Link {
             it.is_detour && Payload::decode(&it.payload).is_some_and(|it| it.is_batch())
         };
         if self.is_silent() && self.queue.front().is_some_and(is_spare) {
-            return Some(oldest.sent + cx.params.probe_interval);
+            return Some(oldest.sent + cx.time_of_probes(1));
         }
         let timeout = self.round_trip.timeout_with(self.allowance, oldest.sent);
         let failures = self.timeouts.max(self.losses);
         let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);
         let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
         // The late acks of an overloaded peer must not delay a retransmission until the items expire.
-        let longest = cx.params.probe_interval * LIFETIME_PROBES / 2;
+        let longest = cx.params.probe_interval * LIFETIME_PROBES / 2 + cx.lag() / 2;
         // While the packets ahead of it are arriving, this one is probably in the same queue.
         let in_turn = self.last_progress + self.round_trip.timeout_between_acks();
         let due = in_turn.max(oldest.sent + timeout.max(backoff));
@@ -311,7 +311,7 @@ impl Link {
             let items = in_flight.chain(&mut self.queue);
             reclaimed.extend(items.filter_map(|item| item.reclaim(position)));
         }
-        let lifetime = cx.params.probe_interval * LIFETIME_PROBES;
+        let lifetime = cx.params.probe_interval * LIFETIME_PROBES + cx.lag();
         // No other mechanism recovers a repair, and one lost fragment would waste all others.
         let is_progressing = cx.now < self.last_progress + lifetime;
         while let Some(oldest) = self.queue.front()

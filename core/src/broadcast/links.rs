@@ -187,6 +187,12 @@ impl Links {
         let link = self.by_peer.get_mut(&peer)?;
         link.scheduled = false;
         link.allowance = self.shared_queue.allowance;
+        // A link that has measured its path needs no assumption about it.
+        let is_new = link.round_trip.measured().is_zero();
+        let lag = if is_new { cx.lag() } else { cx.measured_lag() };
+        if lag > link.allowance.at(cx.now) {
+            link.allowance.raise(lag, cx.now, cx.params.probe_interval);
+        }
         let to = link.peer.dest;
         let room = link.peer.room(cx);
         let ready = link.ready_at(room, cx).is_some_and(|at| at <= cx.now);
@@ -221,11 +227,12 @@ impl Links {
             sent,
             acked: cx.now,
         };
-        cx.on_round_trip(peer, cx.now.since(sent));
+        let addr = link.peer.dest.addr;
+        cx.on_round_trip(addr, cx.now.since(sent));
         let waited = link.round_trip.excess(flight);
         if waited >= queueing_limit(cx) / 2 {
             self.shared_queue
-                .on_late_ack(peer, waited, cx.now, cx.params.probe_interval);
+                .on_late_ack(addr, waited, cx.now, cx.params.probe_interval);
         }
         let items = link.on_ack(seq, flight, self.expected_round_trip, cx);
         if link.idle_since().is_some() {
@@ -271,7 +278,7 @@ impl Links {
         self.by_peer
             .retain(|_, link| link.idle_since().is_none_or(|at| recent(at, IDLE_PROBES)));
         self.unacked
-            .retain(|_, (_, sent)| recent(*sent, LIFETIME_PROBES));
+            .retain(|_, (_, sent)| recent(*sent, 2 * LIFETIME_PROBES));
     }
 
     /// Makes room for an item: drops the oldest idle link, or else one to a silent peer.

@@ -19,7 +19,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use self::dest::Dest;
-use self::lag::SharedDelay;
+use self::lag::{Allowance, SharedDelay, TimedPings};
 use self::outbox::{Outbox, Output};
 use self::peer::PeerId;
 use self::timers::Timers;
@@ -60,9 +60,13 @@ pub(crate) struct Cx {
     /// The bytes of a packet that remain after the label and encryption.
     pub(crate) packet_capacity: usize,
     lag: SharedDelay,
+    expected_lag: Allowance,
     pub(crate) outbox: Outbox,
     pub(crate) timers: Timers,
     pub(crate) counters: Counters,
+    timed_pings: TimedPings,
+    /// Until then a late ack prolongs the expected lag, and no other begins.
+    expected_lag_limit: Instant,
     next_command: u64,
     pub(crate) run_id: Option<u32>,
     pub(crate) release: Option<crate::member::release::Release>,
@@ -96,6 +100,9 @@ impl Cx {
             outbox: Outbox::new(params.max_pending_actions),
             timers: Timers::new(),
             counters: Counters::default(),
+            timed_pings: TimedPings::default(),
+            expected_lag: Allowance::default(),
+            expected_lag_limit: Instant::ZERO,
             next_command: 0,
             run_id: None,
             release: None,
@@ -134,6 +141,7 @@ impl Cx {
     }
 
     pub(crate) fn ping(&mut self, seq: u32, target: &Name, to: Dest) {
+        self.time_ping(seq, to.addr, self.now);
         self.push(Output::Ping {
             seq,
             target: target.clone(),

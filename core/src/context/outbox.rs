@@ -181,6 +181,8 @@ pub(crate) enum StreamContent {
         /// Whether a backlog of events and keys may be left to repair.
         brief: bool,
         unknown: Box<[Name]>,
+        /// The sorted hashes of the events in a legacy peer's request, which the reply leaves out.
+        known_events: Box<[u64]>,
     },
     /// The versions of the key-value state, to request newer entries.
     StateVersions,

@@ -6,8 +6,13 @@
 //! The receiver discards duplicates, and acknowledges a message only if the application's
 //! queue can hold it. A request stays in flight until its reply arrives. All of the sender's limits
 //! are per peer.
+//!
+//! - `shortcut`: a kept stream instead of the link, for a busy peer
+//! - `receive`: delivery, and the filter for duplicates
 
-use alloc::boxed::Box;
+mod receive;
+mod shortcut;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -22,11 +27,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::action::{CommandId, Outcome, StreamFailure, StreamId};
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
-use crate::context::outbox::Output;
 use crate::context::peer::Peer;
 use crate::context::timers::Timer;
 use crate::error::{CommandError, SizeError};
-use crate::event::{Event, Request};
 use crate::limits::{MAX_COMMANDS, MAX_MESSAGE};
 use crate::member::Name;
 use crate::membership::Members;
@@ -47,13 +50,10 @@ const MAX_ATTEMPTS: u32 = 4;
 const STREAMS_PER_PEER: usize = 16;
 
 /// An upper bound on what a stream's frame adds to the payload.
-const FRAME_OVERHEAD: usize = 1024;
+pub(crate) const FRAME_OVERHEAD: usize = 1024;
 
 /// The bytes in flight to a peer, in messages of the largest size.
 const LARGEST_IN_FLIGHT: usize = 4;
-
-/// Received messages per generation of the duplicate filter.
-const REMEMBERED: usize = 32_768;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Direct {
@@ -65,6 +65,8 @@ pub(crate) struct Direct {
     released: Vec<Released>,
     /// True if a message may be waiting for a stream.
     needs_stream: bool,
+    /// The messages that have found no kept stream since the last dial for one.
+    missed_shortcuts: u32,
     /// True while the application's message queue is full.
     pub(crate) paused: bool,
     /// Hashes of received messages: the current generation and the previous one.
@@ -87,12 +89,14 @@ pub(crate) struct Outgoing {
     payload: Arc<[u8]>,
     /// When to fall back to a stream. The far future while it has one or awaits its reply.
     due: Instant,
-    /// When to try the link too, if the message began on a stream that has not connected yet.
+    /// When to try the link too, if the message began on a stream that has not connected yet, or on a shortcut.
     link_due: Instant,
     fits_link: bool,
     stream: Option<StreamId>,
     /// Whether its stream has carried an earlier message.
     is_reused: bool,
+    /// Whether it is on a kept stream although it is small enough for the link.
+    is_on_shortcut: bool,
     attempts: u32,
     was_sent: bool,
     /// When a request times out.
@@ -119,6 +123,7 @@ impl Direct {
         (member, payload, kind): (&str, &[u8], DirectKind),
         members: &Members,
         paths: &Paths,
+        transport: &mut Transport,
         links: &mut Broadcast,
         cx: &mut Cx,
     ) -> Result<CommandId, CommandError> {
@@ -162,7 +167,7 @@ impl Direct {
         let command = cx.take_command();
         let id = self.ids(&name).start() | u64::from(command.0 as u32);
         let fits_link = linked && !is_local && bytes <= LINK_BYTES;
-        let outgoing = Outgoing {
+        let mut outgoing = Outgoing {
             command,
             to: name,
             addr: profile.addr,
@@ -173,6 +178,7 @@ impl Direct {
             fits_link,
             stream: None,
             is_reused: false,
+            is_on_shortcut: false,
             attempts: 0,
             was_sent: false,
             deadline: match kind {
@@ -181,19 +187,18 @@ impl Direct {
             },
         };
         let own = cx.name.clone();
-        let outgoing = self.in_flight.entry(id).or_insert(outgoing);
+        cx.timers.set_earlier(Timer::Direct, outgoing.deadline);
         let message = message::Direct::new(id, &profile.name, &own, payload);
-        if fits_link && (size <= LINK_MESSAGE || paths.is_relayed(profile.addr)) {
-            let peer = Peer::member(profile, cx);
-            links.send(&peer, &Payload::Direct(message, kind), cx);
-            outgoing.due = cx.now + fallback_delay(cx);
-            outgoing.was_sent = true;
-            cx.timers.set_earlier(Timer::Direct, outgoing.due);
-        } else {
+        let suits_link = fits_link && (size <= LINK_MESSAGE || paths.is_relayed(profile.addr));
+        if !suits_link {
             outgoing.plan_fallback_to_link(cx);
             self.needs_stream = true;
+        } else if paths.has_detours() || !self.try_shortcut(id, &mut outgoing, transport, cx) {
+            let peer = Peer::member(profile, cx);
+            links.send(&peer, &Payload::Direct(message, kind), cx);
+            outgoing.begin_on_link(cx);
         }
-        cx.timers.set_earlier(Timer::Direct, outgoing.deadline);
+        self.in_flight.insert(id, outgoing);
         if is_local {
             let result = self.receive(&message, kind, members, cx);
             self.on_result(id, result, cx);
@@ -201,7 +206,7 @@ impl Direct {
         Ok(command)
     }
 
-    /// Sends the messages whose streams have not connected in time over their links.
+    /// Sends the messages whose streams have not connected in time, or whose shortcuts have failed, over their links.
     pub(crate) fn fall_back_to_links(
         &mut self,
         members: &Members,
@@ -214,6 +219,11 @@ impl Direct {
                 continue;
             }
             outgoing.link_due = Instant::FAR_FUTURE;
+            if outgoing.is_on_shortcut {
+                self.released
+                    .extend(outgoing.release(id, Duration::ZERO, cx));
+                outgoing.begin_on_link(cx);
+            }
             if let Some(record) = members
                 .named((&outgoing.to).into())
                 .filter(|record| record.profile.batches)
@@ -234,7 +244,9 @@ impl Direct {
         let outgoing = self.in_flight.get_mut(&id)?;
         // A receipt has released the stream while it connected.
         outgoing.stream?;
-        outgoing.link_due = Instant::FAR_FUTURE;
+        if !outgoing.is_on_shortcut {
+            outgoing.link_due = Instant::FAR_FUTURE;
+        }
         let message = message::Direct::new(id, &outgoing.to, own, &outgoing.payload);
         Some(match outgoing.kind {
             DirectKind::Message => StreamMessage::Direct(message),
@@ -272,6 +284,10 @@ impl Direct {
                 outgoing.payload = Arc::default();
                 self.released
                     .extend(outgoing.release(id, ack_grace(cx), cx));
+            }
+            Err(_) if outgoing.is_on_shortcut => {
+                outgoing.link_due = cx.now;
+                cx.timers.set_earlier(Timer::Direct, cx.now);
             }
             // A kept stream may have been closed, or have lost its path, while it was idle.
             Err(StreamFailure::Reset | StreamFailure::TimedOut | StreamFailure::Other)
@@ -381,60 +397,6 @@ impl Direct {
             cx.done(outgoing.command, outcome);
             self.released.extend(outgoing.release(id, grace, cx));
         }
-    }
-
-    /// Delivers a message unless it is a duplicate. Returns `Ok` if it must be acknowledged.
-    pub(crate) fn receive(
-        &mut self,
-        message: &message::Direct<'_>,
-        kind: DirectKind,
-        members: &Members,
-        cx: &mut Cx,
-    ) -> Result<(), StreamFailure> {
-        if message.target != cx.name {
-            cx.counters.dropped_misdirected += 1;
-            return Err(StreamFailure::Declined);
-        }
-        let Some(sender) = members.named(message.from) else {
-            cx.counters.dropped_unknown_member += 1;
-            return Err(StreamFailure::Declined);
-        };
-        let id = message.id;
-        let from = sender.profile.name.clone();
-        let hash = xxh3_64_with_seed(from.as_bytes(), id);
-        if self.received.iter().any(|it| it.contains(&hash)) {
-            cx.counters.duplicate_messages += 1;
-            return Ok(());
-        }
-        let payload = Arc::from(message.payload);
-        let event = match kind {
-            DirectKind::Message => Event::Message { from, payload },
-            DirectKind::Request { timeout } => Event::Request(Request {
-                from,
-                payload,
-                timeout,
-                id,
-            }),
-            // A reply ends its request, so it is idempotent and is never queued.
-            DirectKind::Reply { request, handled } => {
-                let result = handled.then_some(payload).ok_or(StreamFailure::NoHandler);
-                if self.in_flight.get(&request).is_some_and(|it| it.to == from) {
-                    self.end(request, result, cx);
-                }
-                return Ok(());
-            }
-        };
-        if self.paused || !cx.outbox.push(Output::Event(Box::new(event))) {
-            cx.counters.refused_messages += 1;
-            return Err(StreamFailure::QueueFull);
-        }
-        cx.counters.messages += 1;
-        let [current, previous] = &mut self.received;
-        if current.len() >= REMEMBERED {
-            *previous = mem::take(current);
-        }
-        current.insert(hash);
-        Ok(())
     }
 }
 

@@ -6,7 +6,7 @@
 //!
 //! A token bucket limits the rate. It gains one round per interval and holds `gossip_burst` rounds.
 //! When it is empty the node sends once per interval, so packets are full under load. While the network
-//! [lags](Cx::lag), it sends even less often.
+//! [lags](Cx::measured_lag), it sends even less often.
 
 use core::time::Duration;
 
@@ -63,7 +63,7 @@ impl Pace {
     /// Returns the time of the next periodic round, which is always allowed.
     pub(super) fn free_round(&self, cx: &Cx) -> Instant {
         let interval = nanos(cx.params.gossip_interval);
-        let earliest = cx.now + cx.lag() / 4;
+        let earliest = cx.now + cx.measured_lag() / 4;
         let rounds = if earliest < self.phase {
             0
         } else {
@@ -78,7 +78,8 @@ impl Pace {
         let Some(more) = cx.params.gossip_burst.checked_sub(1) else {
             return false;
         };
-        cx.lag().is_zero() && self.spent <= at + cx.params.gossip_interval * u32::from(more)
+        cx.measured_lag().is_zero()
+            && self.spent <= at + cx.params.gossip_interval * u32::from(more)
     }
 }
 

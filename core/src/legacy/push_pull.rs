@@ -1,14 +1,17 @@
 //! Encoding a push/pull in memberlist's wire format.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::context::Cx;
 use crate::events::Events;
+use crate::events::buffer::message_hash;
 use crate::member::Status;
 use crate::membership::Members;
 use crate::membership::table::record::sync_state;
-use crate::message::{Clocks, MemberTime};
+use crate::message::{Clocks, MemberTime, StateEntry, Sync};
 use crate::push_pull::write::{STATE_BUDGET, member_budget};
+use crate::wire::Wire;
 use crate::wire::memberlist::{self, Compressor};
 
 /// Writes all members, followed by Serf's `state`.
@@ -31,9 +34,10 @@ pub(crate) fn write_memberlist_sync(
     writer.finish(state, compressor);
 }
 
-/// Encodes Serf's state. In this format it also holds the members' intents.
+/// Encodes Serf's state, without the `known_events` of [`listed_events`]. In this format it also holds the members' intents.
 pub(crate) fn write_memberlist_state(
     events: &Events,
+    known_events: &[u64],
     clocks: Clocks,
     members: &Members,
     cx: &Cx,
@@ -51,11 +55,31 @@ pub(crate) fn write_memberlist_state(
         }
     }
     for event in events.buffer.iter() {
-        if !writer.push_event(&event.message()) {
+        let event = event.message();
+        let is_known = known_events.binary_search(&message_hash(&event)).is_ok();
+        if !is_known && !writer.push_event(&event) {
             break;
         }
     }
     let mut state = Vec::new();
     writer.finish(&mut state);
     state
+}
+
+/// Returns the sorted hashes of the events in a request. A legacy member sends all recent ones in each push/pull,
+/// and getting them back would double its load on a slow link.
+pub(crate) fn listed_events(request: &Sync<'_>, wire: Wire, cx: &Cx) -> Box<[u64]> {
+    let mut hashes = Vec::new();
+    if cx.tree
+        && wire == Wire::Memberlist
+        && let Ok(entries) = memberlist::StateEntries::new(request.user_state)
+    {
+        for entry in entries {
+            if let Ok(StateEntry::Event(event)) = entry {
+                hashes.push(message_hash(&event));
+            }
+        }
+    }
+    hashes.sort_unstable();
+    hashes.into()
 }

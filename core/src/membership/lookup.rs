@@ -8,7 +8,7 @@ use crate::context::Cx;
 use crate::context::dest::Dest;
 use crate::context::outbox::Output;
 use crate::event::{Cause, MemberEvent, MemberEventKind};
-use crate::member::Slot;
+use crate::member::{Profile, Slot};
 use crate::message::{RawName, Sync, SyncEntry};
 use crate::wire::{Wire, memberlist, native};
 
@@ -70,6 +70,23 @@ impl Cx {
 }
 
 impl Members {
+    /// Returns `true` if a member's `region` tag differs from this node's.
+    pub(crate) fn is_in_other_region(&self, slot: Slot, cx: &Cx) -> bool {
+        let own = &self.own(cx).profile;
+        self.get(slot)
+            .is_some_and(|record| !record.profile.shares_region(own))
+    }
+
+    /// Counts the live members in the region of `member`.
+    pub(crate) fn size_of_region(&self, member: &Profile) -> usize {
+        let is_counted =
+            |record: &Record| record.state().is_live() && record.profile.shares_region(member);
+        self.table
+            .iter()
+            .filter(|(_, record)| is_counted(record))
+            .count()
+    }
+
     /// Returns the live member of the tree that a destination stands for, in linear time.
     pub(crate) fn slot_at(&self, to: Dest) -> Option<Slot> {
         if !to.tree {

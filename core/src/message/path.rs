@@ -66,13 +66,13 @@ pub(crate) enum PathBody<'a> {
     Datagram(#[serde(serialize_with = "crate::wire::native::field::bytes")] &'a [u8]),
     /// A piece of a datagram that does not fit into another one.
     Fragment(Fragment<'a>),
-    /// A challenge whose legs may take detours of their own.
+    /// A challenge that follows unanswered ones. Its legs may take detours of their own.
     LastChallenge,
-    /// Answers a [`LastChallenge`](Self::LastChallenge) that came through `relay`, but on the sender's own path.
-    /// The way back through the relay may be cut.
+    /// Answers a challenge that came through `relay`, or directly, but on the sender's own path. The way by which it
+    /// came may be cut in the other direction.
     Confirmation {
         #[serde(borrow)]
-        relay: RawName<'a>,
+        relay: Option<RawName<'a>>,
     },
 }
 

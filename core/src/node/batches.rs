@@ -2,16 +2,21 @@
 
 use alloc::borrow::ToOwned;
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 
 use super::Node;
 use crate::batch::Changes;
 use crate::batch::codec::{self, Update, fingerprint};
+use crate::context::dest::Dest;
+use crate::context::outbox::Output;
 use crate::member::{Name, Slot};
 use crate::membership::Source;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::suspicion::verdicts::Verdict;
 use crate::membership::table::Table;
+use crate::membership::table::record::{Record, State};
 use crate::message::{Accusation, Alive, Batch, RawName};
+use crate::wire::Wire;
 
 /// The usual size of a suspicion in an outage, in bytes.
 const USUAL_UPDATE: usize = 5;
@@ -48,8 +53,8 @@ impl Cursor {
 }
 
 impl Node {
-    /// Applies a report or a batch.
-    pub(super) fn on_batch(&mut self, batch: &Batch<'_>) {
+    /// Applies a report or a batch, which the peer at `from` has sent or relayed.
+    pub(super) fn on_batch(&mut self, batch: &Batch<'_>, from: SocketAddr) {
         if self.cx.predates_batches {
             return;
         }
@@ -71,14 +76,16 @@ impl Node {
         self.members.table().warm_cache(bytes.len() / USUAL_UPDATE);
         let mut name = Vec::new();
         let mut count = 0;
+        let mut notices = 0;
         let mut cursor = Cursor::default();
-        let refutations_before = self.cx.counters.refutations;
+        let incarnation = self.own_record().incarnation;
         while let Some(update) = codec::decode(&mut bytes, &mut name) {
             count += 1;
             let name = RawName::new(&name);
             // Only its member and its reporter care about a notice, so the others save the lookup.
-            let is_notice = !is_report && matches!(update, Update::Notice(_));
-            if is_notice && name != self.cx.name && !self.batcher.is_reporting() {
+            let is_notice = matches!(update, Update::Notice(_));
+            notices += usize::from(is_notice);
+            if is_notice && !is_report && name != self.cx.name && !self.batcher.is_reporting() {
                 continue;
             }
             let slot = cursor.find(name, self.members.table());
@@ -87,8 +94,14 @@ impl Node {
                 self.batcher.on_batched(slot, &update, &self.members);
             }
         }
-        if self.cx.counters.refutations > refutations_before {
-            self.batcher.stagger(count, &self.cx);
+        let has_refuted = self.own_record().incarnation > incarnation;
+        let accused = if has_refuted { count } else { notices };
+        self.batcher.on_accusations(accused, has_refuted, &self.cx);
+        // A node that has restarted without state knows no root, and a sampled verdict may bring it no ping.
+        if has_refuted && self.members.table().live() == 1 {
+            let to = Dest::unknown(from, Wire::Native);
+            let member = self.cx.me;
+            self.cx.push(Output::Announcement { member, to });
         }
         self.cx.counters.batches += u64::from(!is_report);
         self.cx.counters.dropped_malformed += u64::from(!bytes.is_empty());
@@ -114,6 +127,7 @@ impl Node {
         };
         let peer = slot.filter(|slot| *slot != self.cx.me);
         match (update, peer) {
+            (Update::Alive(_), Some(peer)) if self.is_early_return(peer, source) => {}
             (Update::Alive(alive), _) => self.on_alive_in(slot, &Alive { name, ..alive }, source),
             (Update::Intent(intent), _) => self.on_intent_in(slot, name, intent, false, source),
             (Update::Left(incarnation), _) => self.on_dead(&accusation(incarnation, name), source),
@@ -158,6 +172,14 @@ impl Node {
             }
             (Update::Notice(_), _) => {}
         }
+    }
+
+    /// Returns `true` for the report of a member of the other side, while this side still refutes. As a relay, that
+    /// member would carry these batches to a part of its own side, and repair would have to even that out.
+    fn is_early_return(&self, slot: Slot, source: Source) -> bool {
+        source == Source::Report
+            && self.batcher.awaits_refutations(&self.cx)
+            && self.members.get(slot).map(Record::state) == Some(State::Dead)
     }
 
     fn on_batched_suspect(&mut self, slot: Slot, incarnation: u32, by: Accuser) {

@@ -84,6 +84,9 @@ impl Node {
         }
         if before == Some(State::Dead) && self.broadcast.on_revival(&self.cx) {
             self.repair.expect_backlog(&self.cx);
+            if self.members.is_in_other_region(slot, &self.cx) {
+                self.cx.expect_lag();
+            }
         }
         if came {
             self.batcher.on_arrival(id(), slot, &self.cx);
@@ -201,7 +204,12 @@ impl Node {
             return;
         };
         if user_event_fits(message, self.packet_capacity()) {
-            return self.gossip.queue_event(event, &mut self.cx);
+            // Gossip would send a dozen copies over a full link, and repair sends about one.
+            let has_repair = self.sends_by_tree() && !self.cx.params.push_pull_interval.is_zero();
+            if !(has_repair && self.cx.is_lagging()) {
+                self.gossip.queue_event(event, &mut self.cx);
+            }
+            return;
         }
         self.cx.counters.skipped_too_large += 1;
         self.send_to_all(&Payload::GossipedEvent(*message));
@@ -348,7 +356,7 @@ impl Node {
                     self.cx.push(Output::Refused { seq, to });
                 }
             }
-            Role::Inbound | Role::State => {}
+            Role::Inbound | Role::Spare | Role::State => {}
         }
     }
 }

@@ -20,7 +20,7 @@ impl Node {
         } = self;
         for silent in broadcast.on_timer(members, cx) {
             if silent.timeouts >= paths.timeouts_before_search(silent.addr, cx)
-                && cx.lag().is_zero()
+                && !cx.is_lagging()
                 && paths.has_room_to_search(silent.addr, cx)
                 && let Some(slot) = broadcast.slot_of(&silent, members)
             {

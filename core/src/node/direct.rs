@@ -89,9 +89,14 @@ impl Node {
         if !(kind.is_reply() && cx.phase == Phase::Leaving) {
             cx.check_running()?;
         }
-        let command = self
-            .direct
-            .send(message, members, &self.paths, &mut self.broadcast, cx)?;
+        let command = self.direct.send(
+            message,
+            members,
+            &self.paths,
+            &mut self.transport,
+            &mut self.broadcast,
+            cx,
+        )?;
         self.direct.open_streams(&mut self.transport, cx);
         Ok(command)
     }

@@ -227,7 +227,8 @@ impl Node {
         let status = self.members.named(name.into()).map(|it| it.status());
         let is_lost = purpose != Purpose::Reconnect || status.is_none_or(|it| it == Status::Failed);
         let limit = max_exchanges(&self.members);
-        if is_lost && self.cx.is_running() && streams.count(purpose) < limit {
+        let is_early = purpose == Purpose::Reconnect && self.batcher.awaits_refutations(&self.cx);
+        if is_lost && !is_early && self.cx.is_running() && streams.count(purpose) < limit {
             streams.dial(Role::Sync { purpose, wire }, addr, &mut self.cx);
         } else {
             self.on_dial_ended(purpose, addr, None);

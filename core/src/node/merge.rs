@@ -13,7 +13,7 @@ use crate::membership::Source;
 use crate::membership::lookup::sync_entries;
 use crate::membership::same_endpoint;
 use crate::membership::table::record::{Record, State};
-use crate::message::{Accusation, StateEntry, Sync, SyncEntry, SyncState};
+use crate::message::{Accusation, StateEntry, Sync, SyncEntry, SyncState, Topic};
 use crate::push_pull::arrival::{Arrival, Contact};
 use crate::push_pull::identify;
 use crate::transport::streams::Purpose;
@@ -116,7 +116,11 @@ impl Node {
 
         // A peer that supports the tree may have been dialled in the memberlist format after a reset.
         let tree_peer = extension.is_some() || self.cx.tree && self.members.table().legacy() == 0;
+        let gossiped_before = self.events.gossiped.checksum();
         self.merge_state(sync, wire, arrival, tree_peer);
+        if self.events.gossiped.checksum() != gossiped_before {
+            self.offer_to_neighbours(Topic::GossipedEvents, None);
+        }
         arrival.merge_events(extension, &mut self.events, &mut self.cx);
         if let Some(extension) = &extension {
             if dialled && self.admission.as_ref().is_some_and(|it| it.is_waiting()) {

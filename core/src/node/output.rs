@@ -11,6 +11,7 @@ use crate::action::Action;
 use crate::context::Phase;
 use crate::context::dest::Dest;
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
+use crate::direct::FRAME_OVERHEAD;
 use crate::event::Event;
 use crate::gossip::accusation;
 use crate::legacy::push_pull::{write_memberlist_state, write_memberlist_sync};
@@ -157,6 +158,7 @@ impl Node {
             }
             Output::Verify { seq, suspect } => {
                 let member = &self.members.get(suspect)?.profile;
+                self.cx.time_ping(seq, member.addr, self.cx.now);
                 let envelope = &self.transport.envelope;
                 envelope.offer_primary_key(seq, member, &mut self.cx);
                 if self.members.needs_refusal(suspect, &self.cx) {
@@ -347,16 +349,21 @@ impl Node {
                 join,
                 brief,
                 unknown,
+                known_events,
             } => {
                 refusal = self.admission.as_ref().and_then(|it| it.refusal(unknown));
                 match &refusal {
                     Some(reason) => StreamMessage::Refusal(reason),
-                    None => return Some(self.write_full_state(to, *join, *brief, buf)),
+                    None => {
+                        return Some(self.write_full_state(to, *join, *brief, known_events, buf));
+                    }
                 }
             }
         };
         let Self { transport, cx, .. } = self;
         if let StreamMessage::Direct(direct) | StreamMessage::Call(direct, _) = &message {
+            // The fields after the payload would otherwise move it to a larger buffer.
+            buf.reserve(direct.payload.len() + FRAME_OVERHEAD);
             transport
                 .streams
                 .on_written(to.id, direct.payload.len(), cx);
@@ -370,6 +377,7 @@ impl Node {
         to: StreamWrite,
         join: bool,
         brief: bool,
+        known_events: &[u64],
         buf: &mut Vec<u8>,
     ) -> Action {
         let start = buf.len();
@@ -402,7 +410,7 @@ impl Node {
                 write_sync(buf, join, &state, members, cx);
             }
             Wire::Memberlist => {
-                let state = write_memberlist_state(events, clocks, members, cx);
+                let state = write_memberlist_state(events, known_events, clocks, members, cx);
                 write_memberlist_sync(buf, join, &state, members, cx);
             }
         }

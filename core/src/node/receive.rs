@@ -12,6 +12,7 @@ use crate::context::query::QueuedQuery;
 use crate::context::{Cx, Phase};
 use crate::intent::Intent;
 use crate::journal::Input;
+use crate::legacy::push_pull::listed_events;
 use crate::legacy::{Legacy, answer_versions};
 use crate::membership::Source;
 use crate::membership::same_endpoint;
@@ -19,7 +20,7 @@ use crate::message::{
     Ack, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage, StateDelta,
     StreamMessage,
 };
-use crate::probe::Acked;
+use crate::probe::{self, Acked};
 use crate::push_pull::identify;
 use crate::push_pull::write::is_brief;
 use crate::secret;
@@ -329,10 +330,14 @@ impl Node {
     #[inline]
     fn on_ack(&mut self, from: SocketAddr, wire: Wire, ack: &Ack<'_>) {
         let checksums = self.repair.received.take();
-        match self
+        let arrival = self.paths.arrival;
+        let acked = self
             .detector
-            .on_ack(ack.seq, self.paths.arrival, &self.members, &mut self.cx)
-        {
+            .on_ack(ack.seq, arrival, &self.members, &mut self.cx);
+        if !matches!(acked, Acked::Direct { .. }) && arrival.is_direct() {
+            probe::time_ack(ack.seq, from, &self.members, &mut self.cx);
+        }
+        match acked {
             // The round trip of a detour says nothing about the distance.
             Acked::Detoured { slot, stream } => {
                 self.members.on_probe_answered(slot);
@@ -356,7 +361,9 @@ impl Node {
                         self.push_pull.redial.on_idle_member(record, cx);
                     }
                 }
-                self.broadcast.on_probe(self.cx.now.since(sent));
+                let round_trip = self.cx.now.since(sent);
+                self.cx.on_round_trip(from, round_trip);
+                self.broadcast.on_probe(round_trip);
                 if let Some(theirs) = checksums {
                     self.on_checksums(theirs, |node| node.members.get(slot));
                 } else if !self.events.buffer.has_joined() {
@@ -364,15 +371,14 @@ impl Node {
                     self.push_pull.exchange_soon(&mut self.cx);
                 }
             }
-            Acked::Indirect { slot, sent, stream } => {
+            Acked::Indirect { slot, stream } => {
+                // A late ack from the member itself shows that its path works.
                 if let Some(record) = self.members.get(slot)
-                    && same_endpoint(record.profile.addr, from)
+                    && !same_endpoint(record.profile.addr, from)
                 {
-                    let round_trip = self.cx.now.since(sent);
-                    self.cx.on_round_trip(record.profile.id, round_trip);
+                    self.paths
+                        .on_indirect_answer(slot, &self.members, &mut self.cx);
                 }
-                self.paths
-                    .on_indirect_answer(slot, &self.members, &mut self.cx);
                 if let Some(stream) = stream {
                     self.transport.streams.abandon(stream, &mut self.cx);
                 }
@@ -538,6 +544,7 @@ impl Node {
                             join,
                             brief,
                             unknown,
+                            known_events: listed_events(&sync, wire, &self.cx),
                         },
                         &mut self.cx,
                     );

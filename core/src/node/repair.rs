@@ -2,14 +2,19 @@
 
 use alloc::vec::Vec;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use super::Node;
-use crate::context::peer::Peer;
+use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::membership::table::record::{Record, State};
 use crate::message::{Checksums, Payload, RepairMessage, RepairStep, SyncExtension, Topic};
 use crate::repair::reconcile::{Request, summarize};
 use crate::repair::{Applied, GAP_TIMEOUT_PROBES, MAX_BUDGET, gap_delay, watch_gaps};
 use crate::wire::native::Items;
+
+/// How many members of a region get summaries from other regions while the network lags, on average.
+const FETCHERS_PER_REGION: u64 = 2;
 
 impl Node {
     /// Returns the checksums for a ping or an ack; `None` if this node takes no part in repair.
@@ -49,26 +54,43 @@ impl Node {
         let mut members_differ = false;
         for topic in self.repair.compare(own, theirs, &self.cx) {
             members_differ |= topic == Topic::Members;
-            if let Some(peer) = self.repair_peer(peer(self)) {
+            let member = peer(self).filter(|member| self.has_turn(member));
+            if let Some(peer) = self.repair_peer(member) {
                 self.send_summary(&peer, topic);
             }
         }
         members_differ
     }
 
+    /// Returns `true` if a member may be offered a repair now. Behind a full link, a few members of a region fetch
+    /// for all of it.
+    #[cold]
+    fn has_turn(&self, member: &Record) -> bool {
+        let peer = &member.profile;
+        if !self.repair.spares_far_links(&self.cx) || peer.shares_region(&self.own_record().profile)
+        {
+            return true;
+        }
+        let turn = xxh3_64_with_seed(&self.cx.now.as_nanos().to_le_bytes(), peer.id);
+        turn % (self.members.size_of_region(peer).max(1) as u64) < FETCHERS_PER_REGION
+    }
+
     /// Schedules a repair of the members, from a refutation until local health has recovered. The node may
     /// miss the batches that end a partition, and its next probe may be many intervals away.
     pub(super) fn plan_catch_up(&mut self) {
         if self.detector.health() > 0 && self.uses_batches() {
-            let at = self.cx.now + self.cx.params.probe_interval;
+            let at = self.cx.now + self.cx.time_of_probes(1);
             self.cx.timers.set_earlier(Timer::CatchUp, at);
         }
     }
 
-    /// Asks a random peer for a summary of its members, unless their checksum has matched a peer's.
+    /// Asks a peer for a summary of its members, unless their checksum has matched a peer's.
     pub(super) fn catch_up(&mut self) {
+        if self.batcher.is_merging(&self.cx) {
+            return self.plan_catch_up();
+        }
         if self.repair.last_members_checksum() != self.checksums().topics[Topic::Members as usize]
-            && let Some(peer) = self.random_repair_peer()
+            && let Some(peer) = self.random_peer_in_region()
         {
             self.send_repair(&peer, Topic::Members, RepairStep::Continue, &[]);
             self.plan_catch_up();
@@ -105,6 +127,8 @@ impl Node {
             }
             let peer = if self.repair.is_receiving_backlog(topic, &self.cx) {
                 self.random_neighbour()
+            } else if self.repair.spares_far_links(&self.cx) {
+                self.random_peer_in_region()
             } else {
                 self.random_repair_peer()
             };
@@ -192,15 +216,16 @@ impl Node {
             self.send_repair(peer, topic, RepairStep::Continue, &[]);
         }
         if is_progress && self.repair.is_receiving_backlog(topic, &self.cx) {
-            self.offer_to_neighbours(topic, peer);
+            self.cx.prolong_expected_lag();
+            self.offer_to_neighbours(topic, Some(peer.id));
         }
     }
 
     /// Sends a summary to the neighbours, except for the one that is the `source` of the new data.
-    fn offer_to_neighbours(&mut self, topic: Topic, source: &Peer) {
+    pub(super) fn offer_to_neighbours(&mut self, topic: Topic, source: Option<PeerId>) {
         let mut neighbours = self.neighbours();
-        neighbours.retain(|neighbour| neighbour.id != source.id);
-        if !neighbours.is_empty() && self.repair.may_serve(&mut self.cx) {
+        neighbours.retain(|neighbour| Some(neighbour.id) != source);
+        if self.cx.tree && !neighbours.is_empty() && self.repair.may_serve(&mut self.cx) {
             let summary = summarize(&self.entries(topic), self.push_pull.draw() as u32);
             for neighbour in &neighbours {
                 self.send_repair(neighbour, topic, RepairStep::Summary, &summary);
@@ -260,6 +285,19 @@ impl Node {
         let able = |_, it: &Record| it.state() == State::Alive && it.profile.tree;
         let key = self.push_pull.draw();
         self.repair_peer(self.members.random(key, &self.cx, able))
+    }
+
+    /// Like [`random_repair_peer`](Self::random_repair_peer), but prefers this node's region. When a partition heals,
+    /// all nodes ask at once, and the link between two regions may be slow.
+    fn random_peer_in_region(&mut self) -> Option<Peer> {
+        let key = self.push_pull.draw();
+        let own = &self.own_record().profile;
+        let is_near = |_, record: &Record| {
+            let peer = &record.profile;
+            record.state() == State::Alive && peer.tree && peer.shares_region(own)
+        };
+        let near = self.repair_peer(self.members.random(key, &self.cx, is_near));
+        near.or_else(|| self.random_repair_peer())
     }
 
     fn repair_peer(&self, member: Option<&Record>) -> Option<Peer> {

@@ -16,15 +16,20 @@ impl Node {
             let ack_to = item.takes_receipt_with_ack().then_some(hop.source);
             match Payload::decode(item.payload) {
                 Some(Payload::Fragment(fragment) | Payload::BatchFragment(fragment)) => {
-                    self.on_fragment(&fragment, ack_to);
+                    self.on_fragment(&fragment, hop.source, ack_to);
                 }
-                payload => self.on_payload(payload, ack_to),
+                payload => self.on_payload(payload, hop.source, ack_to),
             }
         }
     }
 
     /// `ack_to` is where the hop's ack goes, if the receipt for a direct message may travel with it.
-    fn on_fragment(&mut self, fragment: &Fragment<'_>, ack_to: Option<SocketAddr>) {
+    fn on_fragment(
+        &mut self,
+        fragment: &Fragment<'_>,
+        source: SocketAddr,
+        ack_to: Option<SocketAddr>,
+    ) {
         if let Some(to) = ack_to
             && let Some(id) = self.broadcast.acks.reassembled(fragment.hash)
         {
@@ -41,11 +46,16 @@ impl Node {
                         .on_reassembled(fragment.hash, message.id);
                 }
             }
-            payload => self.on_payload(payload, None),
+            payload => self.on_payload(payload, source, None),
         }
     }
 
-    fn on_payload(&mut self, payload: Option<Payload<'_>>, ack_to: Option<SocketAddr>) {
+    fn on_payload(
+        &mut self,
+        payload: Option<Payload<'_>>,
+        source: SocketAddr,
+        ack_to: Option<SocketAddr>,
+    ) {
         let Self {
             cx,
             members,
@@ -80,7 +90,7 @@ impl Node {
                     self.flush_state();
                 }
             }
-            Some(Payload::Batch(batch)) => self.on_batch(&batch),
+            Some(Payload::Batch(batch)) => self.on_batch(&batch, source),
             Some(Payload::Tags(alive)) => self.on_tags(&alive),
             Some(Payload::Repair(message)) => self.on_repair(&message),
             Some(Payload::Direct(message, kind)) => {

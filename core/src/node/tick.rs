@@ -227,6 +227,7 @@ impl Node {
             self.members.rest();
         }
         self.broadcast.reap(&self.cx);
+        self.cx.reap_timed_pings();
         // The sender may be gone. Only at a node that has skipped a past can an empty time be no loss.
         let table = self.members.table();
         if table.legacy() > 0 || !self.sends_by_tree() || self.events.joined_at.is_none() {

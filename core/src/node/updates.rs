@@ -62,7 +62,8 @@ impl Node {
 
     /// Notifies a live member that a peer lists it as dead.
     pub(super) fn notify(&mut self, name: RawName<'_>, incarnation: u32, source: Source) {
-        if let Some(slot) = self.members.table().find(name)
+        if !self.batcher.awaits_refutations(&self.cx)
+            && let Some(slot) = self.members.table().find(name)
             && let Some(record) = self.members.get(slot)
             && record.incarnation <= incarnation
         {

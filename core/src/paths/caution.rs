@@ -63,11 +63,15 @@ impl Caution {
 
     /// Returns the number of direct challenges that precede a new search.
     pub(super) fn head_start(&self, cx: &Cx) -> u8 {
-        if cx.now < self.until { HEAD_START } else { 0 }
+        if cx.now < self.until || cx.is_lagging() {
+            HEAD_START
+        } else {
+            0
+        }
     }
 
     /// Returns how long each of them waits.
-    pub(super) const fn round_trip(&self) -> Duration {
-        self.round_trip
+    pub(super) fn round_trip(&self, cx: &Cx) -> Duration {
+        self.round_trip.max(cx.lag() / 2)
     }
 }

@@ -60,6 +60,10 @@ pub(crate) struct Arrival {
 }
 
 impl Arrival {
+    pub(crate) const fn is_direct(self) -> bool {
+        !self.is_relayed() && !self.is_streamed
+    }
+
     pub(crate) const fn is_relayed(self) -> bool {
         self.wrappings > 0
     }

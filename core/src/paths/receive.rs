@@ -50,10 +50,9 @@ impl Paths {
             wrappings: self.arrival.wrappings + 1,
             ..self.arrival
         };
-        let is_confirmation = matches!(message.body, PathBody::Confirmation { .. });
         let ((peer, record), route) = match message.leg {
             // It would pass for a test of the direct path.
-            Leg::Only if self.arrival.is_relayed() && !is_confirmation => {
+            Leg::Only if self.arrival.is_relayed() => {
                 cx.counters.dropped_malformed += 1;
                 return None;
             }
@@ -74,18 +73,17 @@ impl Paths {
         let addr = record.profile.addr;
         let received = match (message.body, route) {
             (PathBody::Challenge | PathBody::LastChallenge, _) => {
-                self.send(peer, route, PathBody::Response, members, cx);
-                if route == Route::Direct && self.routes.take_early_test(addr, cx) {
-                    self.challenge(peer, route, members, cx);
-                }
-                if message.body == PathBody::LastChallenge {
-                    let relay = message.sender.name;
-                    let body = PathBody::Confirmation { relay };
-                    self.send_leg(&record.profile, Leg::Only, body, 0, members, cx);
+                self.on_challenge(peer, addr, route, &message, members, cx);
+                return None;
+            }
+            (PathBody::Confirmation { relay: None }, _) => {
+                // A response on the direct path would have come first, and ended both.
+                if self.searches.remove(&addr).is_some() || self.has_detour_to(addr) {
+                    self.routes.restore_one_way(addr, cx);
                 }
                 return None;
             }
-            (PathBody::Confirmation { relay }, _) => {
+            (PathBody::Confirmation { relay: Some(relay) }, _) => {
                 let relay = members.table().find(relay);
                 let route = Route::Relay(relay.filter(|relay| ![peer, cx.me].contains(relay))?);
                 let is_new = self.on_response(peer, addr, route, members, cx);
@@ -108,6 +106,41 @@ impl Paths {
         };
         self.routes.follow(addr, peer, route, cx);
         Some(received)
+    }
+
+    /// Answers a challenge on the `route` by which it came, and on this node's own path if that way back may be cut.
+    fn on_challenge(
+        &mut self,
+        peer: Slot,
+        addr: SocketAddr,
+        route: Route,
+        message: &PathMessage<'_>,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        self.send(peer, route, PathBody::Response, members, cx);
+        let is_last = message.body == PathBody::LastChallenge;
+        let is_direct = route == Route::Direct;
+        if is_direct && self.routes.take_early_test(addr, cx) {
+            self.challenge(peer, route, members, cx);
+        }
+        if is_direct && is_last {
+            self.on_unheard(peer, addr, members, cx);
+        }
+        let own_route = self.routes.get(addr);
+        let may_be_one_way = if is_direct {
+            self.routes.has_established()
+        } else {
+            is_last
+        };
+        let relay = (!is_direct).then_some(message.sender.name);
+        let confirmation = PathBody::Confirmation { relay };
+        if may_be_one_way && !is_direct {
+            self.send(peer, Route::Direct, confirmation, members, cx);
+        }
+        if may_be_one_way && ![route, Route::Direct].contains(&own_route) {
+            self.send(peer, own_route, confirmation, members, cx);
+        }
     }
 
     /// Records that datagrams have come over a stream. Returns the address of their sender, or `None` if that

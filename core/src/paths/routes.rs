@@ -34,6 +34,8 @@ pub(super) struct Routes {
     detours: BTreeMap<SocketAddr, Entry>,
     /// The peers whose direct path was in doubt, and when it answered. They are kept only while there are detours.
     direct: BTreeMap<SocketAddr, Instant>,
+    /// The peers that get datagrams directly but answer on a detour, and when they last confirmed that.
+    one_way: BTreeMap<SocketAddr, Instant>,
     has_lasting: bool,
     has_established: bool,
     next_turn: Instant,
@@ -113,7 +115,8 @@ impl Routes {
 
     /// Returns the relay that a peer without a detour probably needs.
     pub(super) fn guess_relay(&self, addr: SocketAddr, cx: &Cx) -> Option<Slot> {
-        if !self.has_lasting {
+        // A guess is an extra copy, which a full link cannot afford.
+        if !self.has_lasting || cx.is_lagging() || self.one_way.contains_key(&addr) {
             return None;
         }
         guess::nearest_detour(addr, cx.addr, &self.detours, &self.direct).map(Entry::first_hop)
@@ -132,6 +135,7 @@ impl Routes {
             }
         }
         self.direct.remove(&addr);
+        self.one_way.remove(&addr);
         let entry = self.detours.entry(addr).or_insert(Entry {
             peer,
             route,
@@ -156,7 +160,7 @@ impl Routes {
             .is_some_and(|answered| cx.now.since(*answered) < cx.params.probe_timeout);
         // Other detours may lead through that stream.
         let replaces_stream = self.get(addr) == Route::Stream && route != Route::Stream;
-        if !is_stale && !replaces_stream {
+        if !is_stale && !replaces_stream && !self.one_way.contains_key(&addr) {
             self.insert(addr, peer, route, cx);
         }
     }
@@ -175,6 +179,7 @@ impl Routes {
     /// Returns a peer to its direct path. Returns two more peers to test, because one repair usually ends
     /// many detours.
     pub(super) fn restore(&mut self, addr: SocketAddr, cx: &Cx) -> [Option<Slot>; 2] {
+        self.one_way.remove(&addr);
         if self.is_empty() {
             return [None; 2];
         }
@@ -195,6 +200,17 @@ impl Routes {
                 .filter(|entry| !entry.was_just_tested(cx));
             Some(untested.min_by_key(|entry| entry.tested)?.begin_test(cx))
         })
+    }
+
+    /// Returns a peer to its direct path, although its answers need a detour. That is not followed then, because it
+    /// may work in one direction only.
+    pub(super) fn restore_one_way(&mut self, addr: SocketAddr, cx: &mut Cx) {
+        if self.one_way.len() < MAX_DETOURS {
+            self.detours.remove(&addr);
+            self.one_way.insert(addr, cx.now);
+            cx.timers
+                .set_earlier(Timer::Path, self.next_turn.max(cx.now));
+        }
     }
 
     /// Returns `true` if a peer has a detour, and its direct path may be tested out of turn now.
@@ -250,6 +266,8 @@ impl Routes {
             };
             self.direct
                 .retain(|_, answered| cx.now.since(*answered) < memory);
+            self.one_way
+                .retain(|_, confirmed| cx.now.since(*confirmed) < idle);
             self.has_lasting = self.detours.values().any(|entry| entry.is_lasting(cx));
             let established = cx.params.probe_interval * ESTABLISHED_PROBES;
             self.has_established = self
@@ -263,7 +281,11 @@ impl Routes {
                 .min_by_key(|entry| (entry.tests, entry.tested))
                 .map(|entry| entry.begin_test(cx));
         }
-        if self.has_lasting || !self.detours.is_empty() || !self.direct.is_empty() {
+        if self.has_lasting
+            || !self.detours.is_empty()
+            || !self.direct.is_empty()
+            || !self.one_way.is_empty()
+        {
             cx.timers.set_earlier(Timer::Path, self.next_turn);
         }
         tested

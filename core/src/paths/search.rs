@@ -66,6 +66,14 @@ impl Search {
     const fn is_ending(&self) -> bool {
         self.round + 1 >= ROUNDS
     }
+
+    const fn challenge(&self) -> PathBody<'static> {
+        if self.is_ending() {
+            PathBody::LastChallenge
+        } else {
+            PathBody::Challenge
+        }
+    }
 }
 
 impl Paths {
@@ -94,9 +102,10 @@ impl Paths {
         self.begin_search(peer, rounds, Duration::ZERO, members, cx);
     }
 
-    /// Looks for a path to a peer that has missed a ping. The rate of probes bounds these searches.
+    /// Looks for a path to a peer that has missed a ping. The rate of probes bounds these searches. While the network
+    /// lags they last longer, so they take turns.
     pub(crate) fn on_silent(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
-        if self.is_hopeful(cx) {
+        if self.is_hopeful(cx) && (!cx.is_lagging() || self.searches.is_empty()) {
             self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
         }
     }
@@ -104,6 +113,20 @@ impl Paths {
     /// Looks for a path to a peer that has answered only through a helper or over a stream.
     pub(crate) fn on_indirect_answer(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
         self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
+    }
+
+    /// Looks for a path to a peer whose challenges arrive, but which has not received the responses. Only the way
+    /// back is cut.
+    pub(super) fn on_unheard(
+        &mut self,
+        peer: Slot,
+        addr: SocketAddr,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        if self.has_room_to_search(addr, cx) {
+            self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
+        }
     }
 
     /// Tests the direct path to a peer that a redial has revived, and looks for another if it does not answer.
@@ -149,7 +172,7 @@ impl Paths {
         };
         let may_be_running = match record.state() {
             State::Alive => true,
-            State::Suspect => self.has_detours(),
+            State::Suspect => self.has_detours() || suspects_all_peers(members),
             State::Dead | State::Left => false,
         };
         if peer == cx.me || !may_be_running || !may_support_paths(&record.profile, cx) {
@@ -199,11 +222,11 @@ impl Paths {
     }
 
     fn run_round(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
-        self.challenge(search.peer, Route::Direct, members, cx);
+        self.send(search.peer, Route::Direct, search.challenge(), members, cx);
         search.has_begun = true;
         if search.head_start > 0 {
             search.head_start -= 1;
-            search.due = cx.now + self.caution.round_trip().max(round_time(0, cx));
+            search.due = cx.now + self.caution.round_trip(cx).max(round_time(0, cx));
             return;
         }
         cx.counters.path_searches += u64::from(search.round == 0);
@@ -222,7 +245,7 @@ impl Paths {
             self.try_relays(addr, search, members, cx);
         }
 
-        search.due = cx.now + round_time(search.round, cx);
+        search.due = cx.now + round_time(search.round, cx) + cx.lag();
         search.round += 1;
         if search.round == search.rounds {
             // This wait admits slow responses, and is the backoff before the next search.
@@ -241,6 +264,9 @@ impl Paths {
             // A small cluster has no other relays left for the last challenge.
             search.tried.clear();
         }
+        if search.is_ending() {
+            search.order = Order::new(cx.id() ^ cx.now.as_nanos(), members.table().slots());
+        }
         let before = search.tried.len();
         let wanted = before + count;
         for relay in self
@@ -258,9 +284,9 @@ impl Paths {
         for _ in 0..MAX_DRAWS {
             if search.tried.len() < wanted
                 && let Some(relay) = search.order.next()
-                && members
-                    .get(relay)
-                    .is_some_and(|record| record.state() == State::Alive)
+                && members.get(relay).is_some_and(|record| {
+                    record.state() == State::Alive || suspects_all_peers(members)
+                })
             {
                 self.try_relay(relay, search, members, cx);
             }
@@ -279,12 +305,13 @@ impl Paths {
         });
         if is_untried && is_third && can_relay {
             search.tried.push(relay);
-            let body = if is_last {
-                PathBody::LastChallenge
-            } else {
-                PathBody::Challenge
-            };
-            self.send(search.peer, Route::Relay(relay), body, members, cx);
+            self.send(
+                search.peer,
+                Route::Relay(relay),
+                search.challenge(),
+                members,
+                cx,
+            );
         }
     }
 
@@ -352,6 +379,11 @@ impl Paths {
         }
         before != route
     }
+}
+
+/// Returns `true` if only a suspect could be reached, or be a relay.
+fn suspects_all_peers(members: &Members) -> bool {
+    members.table().count(State::Alive) <= 1
 }
 
 /// Returns how long a round waits. All rounds begin within a probe timeout, so a search can save a probe.

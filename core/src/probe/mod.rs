@@ -117,7 +117,6 @@ pub(crate) enum Acked {
     /// It answered late, or through a helper. The stream ping can be closed.
     Indirect {
         slot: Slot,
-        sent: Instant,
         stream: Option<StreamId>,
     },
     /// It answered on a detour. The stream ping can be closed.
@@ -165,8 +164,8 @@ impl Detector {
             .map(|it| if catching_up { it } else { self.scaled(it, cx) });
         let lag = cx.lag();
         if !lag.is_zero() {
-            interval += lag;
-            timeout += lag / 2;
+            interval += lag * 2;
+            timeout += lag;
         }
         cx.timers.set(Timer::Probe, cx.now + interval);
         let Some((slot, record)) = next else {
@@ -253,6 +252,7 @@ impl Detector {
         let seq = probe.seq;
         let slot = probe.slot;
         let profile = Arc::clone(&members.get(slot)?.profile);
+        cx.time_ping(seq, profile.addr, probe.sent);
         for helper in helpers(self.rng.next_u64(), slot, members, cx, |_| true) {
             let understands_nack = helper.versions.protocol_max >= NACK_SINCE;
             let nack = cx.params.lifeguard.probe && understands_nack;
@@ -430,6 +430,11 @@ impl Detector {
             return Acked::Unknown;
         };
         self.on_reached(probe.slot);
+        if cx.is_lagging() {
+            // The interval had left room for helpers, and for a lag that may only be expected.
+            let next = probe.sent + self.scaled(cx.params.probe_interval, cx) + cx.measured_lag();
+            cx.timers.set_earlier(Timer::Probe, next.max(cx.now));
+        }
         if arrival.is_streamed
             && let Some(record) = members.get(probe.slot)
         {
@@ -439,14 +444,13 @@ impl Detector {
         } else if arrival.is_relayed() || probe.indirect {
             cx.counters.probes_saved_by_helpers += 1;
         }
-        if arrival.is_relayed() || arrival.is_streamed {
+        if !arrival.is_direct() {
             let Probe { slot, stream, .. } = probe;
             return Acked::Detoured { slot, stream };
         }
         if probe.indirect {
             return Acked::Indirect {
                 slot: probe.slot,
-                sent: probe.sent,
                 stream: probe.stream,
             };
         }
@@ -496,6 +500,18 @@ impl Detector {
             true => self.awareness.scale(duration),
             false => duration,
         }
+    }
+}
+
+/// Learns the network's lag from an ack, and tests its sender again if a lag begins with it.
+#[inline(never)]
+pub(crate) fn time_ack(seq: u32, from: SocketAddr, members: &Members, cx: &mut Cx) {
+    let mut profiles = members.table().iter().map(|(_, record)| &record.profile);
+    if cx.on_timed_ack(seq, from)
+        && let Some(sender) = profiles.find(|profile| profile.addr == from)
+    {
+        let seq = cx.take_seq();
+        cx.ping(seq, &sender.name, cx.dest(sender));
     }
 }
 

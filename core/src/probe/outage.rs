@@ -27,7 +27,9 @@ impl Detector {
 
     /// Handles [`Timer::Census`](crate::context::timers::Timer::Census). Returns the members to suspect.
     pub(crate) fn advance_census(&mut self, members: &Members, cx: &mut Cx) -> Vec<Slot> {
-        let Some(mut census) = self.census.take().filter(|_| cx.is_running()) else {
+        // It would count the members behind a full link as silent, and add to their load.
+        let is_useful = cx.is_running() && !cx.is_lagging();
+        let Some(mut census) = self.census.take().filter(|_| is_useful) else {
             return Vec::new();
         };
         let suspects = census.end_step(cx);

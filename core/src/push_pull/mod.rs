@@ -85,7 +85,9 @@ impl PushPull {
             state => state == State::Alive,
         };
         let partner = members.random(key, cx, able)?;
-        if partner.profile.tree && agreed {
+        // A legacy member answers with all of its recent events. In another region, its own push/pulls have to do.
+        let is_far = || !partner.profile.shares_region(&members.own(cx).profile);
+        if agreed && (partner.profile.tree || is_far()) {
             return None;
         }
         Some((partner.profile.addr, cx.wire_to(&partner.profile)))

@@ -132,7 +132,7 @@ impl Fetches {
         cx: &Cx,
     ) -> u32 {
         let budget = self.budget(topic, peer);
-        let is_slow = cx.now < self.late_until || !cx.lag().is_zero();
+        let is_slow = cx.now < self.late_until || cx.is_lagging();
         let timeout = if self.awaits_summary(topic, peer) || is_slow {
             silence(cx)
         } else {
@@ -227,7 +227,7 @@ impl Fetches {
 }
 
 fn silence(cx: &Cx) -> Duration {
-    cx.time_of_probes(SILENCE_PROBES)
+    (cx.params.probe_interval + cx.lag()) * SILENCE_PROBES
 }
 
 #[cfg(test)]

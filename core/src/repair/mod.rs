@@ -84,9 +84,9 @@ struct Schedule {
 }
 
 impl Schedule {
+    #[inline(always)]
     fn has_received_backlog(&self, probes: u32, cx: &Cx) -> bool {
-        let is_recent = |at| cx.now < at + cx.time_of_probes(probes);
-        self.backlog_at.is_some_and(is_recent)
+        matches!(self.backlog_at, Some(at) if cx.now < at + cx.time_of_probes(probes))
     }
 
     fn on_progress(&mut self) {
@@ -159,7 +159,7 @@ impl Repair {
         let members = own.topics[Topic::Members as usize];
         // While batches arrive there is no checksum, and they do the work of a push/pull.
         if members == 0 || members == theirs.topics[Topic::Members as usize] {
-            self.agreed_until = cx.now + cx.params.probe_interval * AGREEMENT_PROBES;
+            self.agreed_until = cx.now + cx.time_of_probes(AGREEMENT_PROBES);
         }
         let differs = Topic::COMPARED.map(|topic| {
             let (own, theirs) = (own.topics[topic as usize], theirs.topics[topic as usize]);
@@ -210,6 +210,16 @@ impl Repair {
     pub(crate) fn may_give_up_gaps(&self, cx: &Cx) -> bool {
         let events = &self.topics[Topic::Events as usize];
         self.keep_gaps_until <= cx.now && !events.has_received_backlog(BACKLOG_PATIENCE_PROBES, cx)
+    }
+
+    /// Returns true if the links to other regions may be full. Comparing checksums then brings data into a region,
+    /// and its members ask only each other for their gaps.
+    pub(crate) fn spares_far_links(&self, cx: &Cx) -> bool {
+        let has_checksums = !cx.params.push_pull_interval.is_zero();
+        let had_backlog =
+            |topic: &Schedule| topic.has_received_backlog(BACKLOG_PATIENCE_PROBES, cx);
+        let is_healing = cx.now < self.keep_gaps_until || self.topics.iter().any(had_backlog);
+        has_checksums && (is_healing || cx.is_lagging())
     }
 
     /// Returns true if a peer's summary may be answered with a request.

@@ -9,12 +9,13 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Transport;
-use super::streams::{IDENTIFY_SEQ, Role};
+use super::streams::{IDENTIFY_SEQ, Purpose, Role};
 use crate::action::{StreamFailure, StreamId, StreamInput};
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::{Cx, Phase};
 use crate::event::Event;
 use crate::message::StreamMessage;
+use crate::time::Instant;
 use crate::wire::memberlist::{self, Unpacker};
 use crate::wire::native::{self, Frame};
 use crate::wire::{Wire, Wires};
@@ -93,18 +94,20 @@ impl Transport {
         let key = stream.map_or(0, |it| self.envelope.key_for(it.peer));
         let (wire, content) = match role {
             Role::Inbound => return None,
+            Role::Spare => return self.keep_stream(id, cx),
             // The connection itself was the test.
             Role::IndirectDial { .. } => return self.close_stream(id, Ok(()), cx),
             Role::Sync { purpose, wire } => {
                 let join = purpose.is_join();
-                let unknown = Box::default();
-                let brief = purpose.is_redial();
+                let brief = purpose.is_redial()
+                    || purpose == Purpose::Periodic && cx.params.gossip_burst > 0;
                 (
                     wire,
                     StreamContent::Sync {
                         join,
                         brief,
-                        unknown,
+                        unknown: Box::default(),
+                        known_events: Box::default(),
                     },
                 )
             }
@@ -262,7 +265,7 @@ impl Transport {
         let peer = stream.peer;
         if let Role::Sync { wire, .. } | Role::Identify { wire, .. } = &mut role
             && *wire == Wire::Native
-            && may_redial(result, cx)
+            && may_redial(result, stream.opened, cx)
         {
             *wire = Wire::Memberlist;
             cx.counters.redials += 1;
@@ -360,10 +363,12 @@ fn count_stream_error(error: memberlist::StreamError, cx: &mut Cx) {
 }
 
 /// Returns `true` if a native stream should be retried in memberlist's format. HashiCorp's agent
-/// closes it at the first byte, without a reply.
-fn may_redial(result: Result<(), Fault>, cx: &Cx) -> bool {
+/// closes it at the first byte, without a reply. A late reset is the peer's timeout on a slow link, which
+/// that larger format would only load further.
+fn may_redial(result: Result<(), Fault>, opened: Instant, cx: &Cx) -> bool {
+    let is_prompt = cx.now.since(opened) < cx.params.stream_timeout;
     let rejected = matches!(result, Err(Fault::Reset | Fault::Protocol));
-    rejected && cx.params.wires == Wires::Auto && cx.phase != Phase::Stopped
+    rejected && is_prompt && cx.params.wires == Wires::Auto && cx.phase != Phase::Stopped
 }
 
 /// The prefix of a refusal by the admission rule.

@@ -54,7 +54,7 @@ pub(crate) struct Stream {
     pub(super) received: Vec<u8>,
     /// The progress of the search for the end of a memberlist message.
     pub(super) framing: Framing,
-    opened: Instant,
+    pub(super) opened: Instant,
     deadline: Instant,
 }
 
@@ -76,6 +76,8 @@ pub(crate) enum Role {
     Ping { seq: u32, target: Name, wire: Wire },
     /// The direct message with this id.
     Direct(u64),
+    /// A connection that is kept for later direct messages.
+    Spare,
     /// A request for missing key-value state.
     State,
     /// A check, on a peer's behalf, whether a member accepts connections.

@@ -14,7 +14,7 @@ impl Handle {
     /// Sends a message of up to 8 MiB to one member and waits for the acknowledgement.
     ///
     /// The member receives it once as [`Event::Message`](serf_core::Event::Message). Up to 16 KiB
-    /// go over UDP, and a larger message uses a TCP connection, which is kept for the next. Concurrent messages may
+    /// need only UDP, and a larger message uses a TCP connection, which is kept for the next. Concurrent messages may
     /// arrive in any order.
     ///
     /// `Ok` means that the message is queued for the member's application and will not be evicted;

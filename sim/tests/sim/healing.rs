@@ -9,11 +9,15 @@ use serf_sim::{Bottleneck, Failure, World};
 const SECOND: Duration = Duration::from_secs(1);
 
 fn two_sites() -> Trial {
+    two_sites_with(&[])
+}
+
+fn two_sites_with(overrides: &[(&str, &str)]) -> Trial {
     let scenario = "
         lasts = '1h'
         cluster = { nodes = 12, region_tags = true }
         network.regions = { nodes = [6, 6], distances = [['0s', '10ms'], ['10ms', '0s']] }";
-    Trial::parse(scenario).expect("it is valid")
+    Trial::parse_with(scenario, overrides).expect("it is valid")
 }
 
 #[test]
@@ -34,12 +38,33 @@ fn a_backlog_crosses_a_slow_link_about_once_and_fails_no_member() -> Result<(), 
 }
 
 #[test]
-fn a_link_that_delays_probes_still_carries_every_event() -> Result<(), Failure> {
-    for seed in 0..3 {
-        let healing = two_sites().measure_healing(Backlog::BusyEvents, 500, 16_000, seed)?;
-        let case = format!("seed {seed}: {healing:?}");
+fn a_link_that_delays_probes_still_carries_everything_and_fails_no_member() -> Result<(), Failure> {
+    for (backlog, seed) in [
+        (Backlog::BusyEvents, 0),
+        (Backlog::BusyEvents, 1),
+        (Backlog::BusyEvents, 2),
+        (Backlog::Keys, 0),
+    ] {
+        let healing = two_sites().measure_healing(backlog, 500, 16_000, seed)?;
+        let case = format!("{backlog:?}, seed {seed}: {healing:?}");
         assert!(healing.backlog.is_some_and(|it| it < 120.0), "{case}");
-        assert_eq!(healing.missed, 0, "{case}");
+        assert_eq!(healing.failures + healing.missed, 0, "{case}");
+    }
+    Ok(())
+}
+
+#[test]
+fn large_and_mixed_clusters_heal_over_a_link_that_delays_probes() -> Result<(), Failure> {
+    let large = [
+        ("cluster.nodes", "120"),
+        ("network.regions.nodes", "[60, 60]"),
+    ];
+    let mixed = [("group", "[{ nodes = [2, 8], wires = 'memberlist' }]")];
+    for overrides in [&large[..], &mixed] {
+        let healing = two_sites_with(overrides).measure_healing(Backlog::Events, 500, 32_000, 0)?;
+        let case = format!("{overrides:?}: {healing:?}");
+        assert!(healing.backlog.is_some_and(|it| it < 120.0), "{case}");
+        assert_eq!(healing.failures + healing.missed, 0, "{case}");
     }
     Ok(())
 }

@@ -290,8 +290,12 @@ fn digest(events: &[UserEvent]) -> u64 {
 
 /// Hashes an event's identity. This function is part of the wire format.
 fn hash(event: &UserEvent) -> u64 {
+    message_hash(&event.message())
+}
+
+pub(crate) fn message_hash(event: &message::UserEvent<'_>) -> u64 {
     let name = xxh3_64_with_seed(event.name.as_bytes(), event.ltime.get());
-    xxh3_64_with_seed(&event.payload, name)
+    xxh3_64_with_seed(event.payload, name)
 }
 
 fn size(name: &str, payload: &[u8]) -> usize {

@@ -158,6 +158,10 @@ impl Suspicion {
         self.verdict_at.take_if(|at| *at <= now).is_some()
     }
 
+    pub(crate) fn defer_verdict(&mut self, until: Instant) {
+        self.verdict_at = self.verdict_at.map(|at| at.max(until));
+    }
+
     pub(crate) const fn has_sent_verdict(&self) -> bool {
         self.verdict_at.is_none()
     }

@@ -97,6 +97,7 @@ impl Members {
 
     /// Begins the last round for the verdicts that `by` has sent.
     pub(crate) fn verify(&mut self, mut verdicts: Vec<Verdict>, by: Name, cx: &mut Cx) {
+        self.drop_premature(&mut verdicts, cx);
         if verdicts.is_empty() {
             return;
         }
@@ -137,6 +138,7 @@ impl Members {
         if !self.pings.sample_answered(cx) {
             verdicts.extend(round.unpinged);
         }
+        self.drop_premature(&mut verdicts, cx);
         self.table.warm_cache(verdicts.len());
         let accuser = self.unknown_names.accuser((&round.by).into(), &self.table);
         let regular_age = self.regular_age(cx);
@@ -150,6 +152,14 @@ impl Members {
             regular_age,
         };
         Some(Verified { verdicts, terms })
+    }
+
+    /// Drops the verdicts on members whose refutation may be in the queue of a full link. The pings of all nodes
+    /// would keep it full.
+    fn drop_premature(&self, verdicts: &mut Vec<Verdict>, cx: &Cx) {
+        if cx.is_lagging() {
+            verdicts.retain(|verdict| self.table.age(verdict.slot, cx.now) >= cx.time_to_refute());
+        }
     }
 
     /// The second ping covers a lost packet, and a process that restarted at the last moment.

@@ -61,8 +61,14 @@ impl Members {
     /// no more are due.
     pub(crate) fn expire_suspicion(&mut self, cx: &mut Cx) -> Option<Expiry> {
         while let Some((slot, mut suspicion)) = self.suspicions.first_due(cx.now) {
+            if cx.is_lagging() {
+                // Peers have learned of the suspicion later, and would drop an earlier verdict.
+                let wanted = cx.time_to_refute() + cx.lag();
+                suspicion
+                    .defer_verdict(cx.now + wanted.saturating_sub(self.table.age(slot, cx.now)));
+            }
             let mut is_verdict = suspicion.take_verdict(cx.now);
-            if !is_verdict {
+            if !is_verdict && suspicion.wake() <= cx.now {
                 let next = self.next_stage(slot, &suspicion, cx);
                 let Some((stage, wake)) = next.or_else(|| await_late_answer(&suspicion, cx)) else {
                     let source = match suspicion.has_sent_verdict()
@@ -251,7 +257,6 @@ impl Members {
 /// Returns a further wait for a suspect that would fail now, if its answer may be in the queue of a full link. That
 /// wait ends with a round of its own, because the member may have restarted since the last.
 fn await_late_answer(suspicion: &Suspicion, cx: &Cx) -> Option<(Stage, Instant)> {
-    let lag = cx.lag();
-    let next_round = suspicion.deadline() + lag * 2;
-    (!lag.is_zero() && cx.now < next_round).then_some((Stage::Waiting, next_round))
+    let next_round = suspicion.deadline() + cx.time_to_refute();
+    (cx.is_lagging() && cx.now < next_round).then_some((Stage::Waiting, next_round))
 }

@@ -76,7 +76,7 @@ pub(super) fn receive(cluster: &mut Cluster, node: usize, members: &[usize], upd
         updates: &encoder.bytes,
     };
     cluster.nodes[node].cx.advance(cluster.now);
-    cluster.nodes[node].on_batch(&batch);
+    cluster.nodes[node].on_batch(&batch, addr(0));
 }
 
 /// Stops the probes, whose checksums would start a repair.

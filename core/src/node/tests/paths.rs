@@ -124,6 +124,20 @@ fn all_work_crosses_over_streams_where_datagrams_are_dropped() {
 }
 
 #[test]
+fn all_work_crosses_a_relay_that_needs_a_detour_itself() {
+    // Datagrams pass along the chain 0, 1, 2, 3, and streams also between 0 and 2.
+    let mut cluster = encrypted(4);
+    cluster.passes_tunnels = true;
+    cluster.deaf.extend([(0, 2), (2, 0)]);
+    cluster.sever(0..1, 3..4);
+    cluster.run(10 * SECOND);
+    assert_eq!(path(&cluster, 0, 2), PeerPath::Relay(name(1)));
+    cluster.sever(1..2, 3..4);
+    cluster.run(20 * SECOND);
+    assert_works(&mut cluster, 3);
+}
+
+#[test]
 fn all_work_crosses_a_chain_of_relays() {
     let mut cluster = encrypted(5);
     for node in 0..3 {
@@ -132,6 +146,24 @@ fn all_work_crosses_a_chain_of_relays() {
     cluster.run(60 * SECOND);
     cluster.events.clear();
     assert_works(&mut cluster, 4);
+}
+
+#[test]
+fn all_work_crosses_a_cycle_of_one_way_links() {
+    for zone in [1, 2] {
+        let size = 3 * zone;
+        let mut cluster = encrypted(size);
+        for from in 0..size {
+            for to in (0..size).filter(|to| (to / zone + 1) % 3 == from / zone) {
+                cluster.deaf.insert((from, to));
+                cluster.filtered.extend([(from, to), (to, from)]);
+            }
+        }
+        cluster.run(60 * SECOND);
+        cluster.events.clear();
+        assert_works(&mut cluster, size - 1);
+        assert_eq!(path(&cluster, 0, zone), PeerPath::Direct);
+    }
 }
 
 #[test]

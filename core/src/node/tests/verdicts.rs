@@ -141,3 +141,32 @@ fn a_suspect_that_is_announced_at_another_address_is_timed_without_a_verdict() {
     cluster.run(10 * SECOND);
     assert_eq!(cluster.status(0, 7), Some(Status::Failed));
 }
+
+#[test]
+fn a_node_without_members_refutes_to_the_peer_that_has_relayed_its_accusation() {
+    let mut cluster = cluster();
+    stop_probes(&mut cluster);
+    cluster.nodes[7] = node(7, Config::lan(), 2, cluster.now);
+    receive(&mut cluster, 7, &[7], Update::SuspectOfRoot(1));
+    cluster.run(SECOND);
+    for node in &cluster.nodes {
+        assert_eq!(node.member(&name(7)).unwrap().incarnation(), 2);
+    }
+}
+
+#[test]
+fn members_that_are_accused_by_the_thousand_refute_in_turns() {
+    let mut cluster = cluster();
+    stop_probes(&mut cluster);
+    let accused = Vec::from_iter(0..4_512);
+    for node in 0..cluster.nodes.len() {
+        receive(&mut cluster, node, &accused, Update::Notice(1));
+    }
+    let mut refuted_after = |time| {
+        cluster.run(time);
+        let members = cluster.nodes[0].members();
+        members.filter(|member| member.incarnation() == 2).count()
+    };
+    assert!((20..60).contains(&refuted_after(SECOND / 2)));
+    assert_eq!(refuted_after(SECOND), 100);
+}
