@@ -270,3 +270,101 @@ tests:
         exp_samples:
           - { labels: '{alertname="SerfPartialPartition"}', value: 1 }
           - { labels: '{alertname="SerfMemberLossy", member="db"}', value: 1 }
+
+  # A congested link is an alert without gaps, although no member is lossy. It ends with the congestion.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_probes_total{job="serf", instance="a"}', values: 0+100x30 }
+      - { series: 'serf_failed_probes_total{job="serf", instance="a"}', values: 0+5x20 100x9 }
+      - { series: 'serf_probes_saved_by_helpers_total{job="serf", instance="a"}', values: 0+14x20 280x9 }
+      - { series: 'serf_probes_saved_by_stream_total{job="serf", instance="a"}', values: 0+1x20 20x9 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+      - expr: &minutes sum by (alertname) (count_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SerfNetworkLossy"}', value: 17 }
+      - expr: *firing
+        eval_time: 22m
+
+  # A little loss is no alert, nor are the probes that fail after a crash.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_probes_total{job="serf", instance="a"}', values: 0+100x15 }
+      - { series: 'serf_failed_probes_total{job="serf", instance="a"}', values: 0x5 30x9 }
+      - { series: 'serf_probes_saved_by_helpers_total{job="serf", instance="a"}', values: 0+2x15 }
+      - { series: 'serf_probes_saved_by_stream_total{job="serf", instance="a"}', values: 0x15 }
+    promql_expr_test:
+      - expr: *minutes
+        eval_time: 15m
+
+  # An agent that has left is not down while Prometheus keeps its last failed scrapes.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'up{job="serf", instance="a"}', values: 1 1 0 _ _ stale }
+      - { series: 'up{job="serf", instance="b"}', values: 1 1 0 0 _ _ stale }
+    promql_expr_test:
+      - expr: *minutes
+        eval_time: 9m
+
+  # One that stays a target is down after two minutes and from then on, also if it has never answered.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'up{job="serf", instance="a"}', values: 1 1 0x30 }
+      - { series: 'up{job="serf", instance="b"}', values: _ _ 0x30 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+      - expr: *minutes
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="SerfAgentDown"}', value: 54 }
+
+  # A gradual scale-down is no split while Prometheus keeps the samples of those that have left.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_members_alive{job="serf", instance="a"}', values: 4 4 3 2 1x5 }
+      - { series: 'serf_member_left_total{job="serf", instance="a"}', values: _ _ 1 2 3x5 }
+      - { series: 'serf_members_alive{job="serf", instance="b"}', values: 4 4 _ _ stale }
+      - { series: 'serf_members_alive{job="serf", instance="c"}', values: 4 4 3 _ _ stale }
+      - { series: 'serf_member_left_total{job="serf", instance="c"}', values: _ _ 1 _ _ stale }
+      - { series: 'serf_members_alive{job="serf", instance="d"}', values: 4 4 3 2 _ _ stale }
+      - { series: 'serf_member_left_total{job="serf", instance="d"}', values: _ _ 1 2 _ _ stale }
+    promql_expr_test:
+      - expr: *minutes
+        eval_time: 9m
+
+  # Earlier leaves do not hide a split.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_members_alive{job="serf", instance="a"}', values: 2x4 1x5 }
+      - { series: 'serf_member_left_total{job="serf", instance="a"}', values: 9x10 }
+      - { series: 'serf_members_alive{job="serf", instance="b"}', values: 2x4 1x5 }
+      - { series: 'serf_member_left_total{job="serf", instance="b"}', values: 9x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="SerfClusterSplit"}', value: 1 }
+
+  # A split between two scrapes is reported afterwards. The later returns of two restarted agents are not.
+  - interval: 1m
+    input_series:
+      - *target
+      - { series: 'serf_flaps_total{job="serf", instance="a"}', values: 0 2x18 4x20 }
+      - { series: 'serf_start_time_seconds{job="serf", instance="b"}', values: 1x20 2x19 }
+      - { series: 'serf_start_time_seconds{job="serf", instance="c"}', values: 1x20 2x19 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="SerfBriefSplit"}', value: 1 }
+      - expr: count_over_time(ALERTS{alertstate="firing"}[28m])
+        eval_time: 40m

@@ -16,8 +16,15 @@ groups:
       - alert: SerfClusterSplit
         # Prometheus reaches more agents than one of them lists as alive. That stays true after the sides have
         # forgotten each other. Agents that are starting or stopping do not count.
+        # Prometheus keeps the samples of one that has left for two more scrapes, so recent leaves are added.
         expr: >-
           min by (job) (serf_members_alive unless serf_ready == 0)
+          and min by (job) (
+            (
+              serf_members_alive + (serf_member_left_total - serf_member_left_total offset 3m >= 0 or serf_member_left_total)
+              or serf_members_alive
+            ) unless serf_ready == 0
+          )
           < count by (job) (count by (job, instance) (serf_members_alive and serf_members_alive offset 1m unless serf_ready == 0))
         for: 2m
         labels: { severity: critical }
@@ -32,6 +39,16 @@ groups:
         annotations:
           summary: "{{ $value }} agents have lost half of their cluster or more"
           description: They are cut off, or the others have failed. Run `serf reachability -explain` on one of them.
+      - alert: SerfBriefSplit
+        # A split of seconds can fall between two scrapes, but the returns are counted. Each restart explains one.
+        expr: >-
+          max by (job) (serf_flaps_total - min_over_time(serf_flaps_total[10m]))
+          - sum by (job) (changes(serf_start_time_seconds[15m])) >= 2
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Running members were marked as failed {{ $value }} times in 10 minutes, and have returned
+          description: Run `serf why` for the members and the times. Check the network between them.
       - alert: SerfPartialPartition
         # An agent knows only the paths that it has used lately, so the window bridges gaps.
         expr: >-
@@ -43,6 +60,20 @@ groups:
         annotations:
           summary: "{{ $value }} agents cannot reach some live members directly"
           description: Serf keeps working, but other traffic between these hosts may not. Run `serf reachability -explain`.
+      - alert: SerfNetworkLossy
+        # A bad link between groups spreads its losses over many members, so none of them stays lossy.
+        # The share of probes does not depend on the cluster's size. `for` outlasts the window, so a crash is no alert.
+        expr: >-
+          sum by (job) (
+            rate(serf_failed_probes_total[2m])
+            + rate(serf_probes_saved_by_helpers_total[2m])
+            + rate(serf_probes_saved_by_stream_total[2m])
+          ) / sum by (job) (rate(serf_probes_total[2m])) > 0.03
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of all probes get no direct answer in time"
+          description: Run `serf reachability -explain`. If no path is broken, check the links between zones for loss and delay.
       - alert: SerfMemberLossy
         expr: count by (job, member) (max_over_time(serf_member_lossy[1m]))
         for: 2m
@@ -104,8 +135,12 @@ groups:
   - name: serf-agent
     rules:
       - alert: SerfAgentDown
-        expr: up{job=~"serf.*"} == 0
-        for: 2m
+        # An agent that has left can miss two scrapes of one minute until discovery drops it, and Prometheus keeps
+        # that result for two more. `for` would take this for an outage, so three scrapes must have failed.
+        expr: >-
+          up{job=~"serf.*"} == 0 and up offset 2m == 0
+          and count_over_time(up{job=~"serf.*"}[15m]) - sum_over_time(up{job=~"serf.*"}[15m]) >= 3
+          unless max_over_time(up{job=~"serf.*"}[2m]) == 1
         labels: { severity: critical }
         annotations:
           summary: Agent {{ $labels.instance }} does not answer

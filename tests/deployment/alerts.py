@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """alerts.py BINARY: causes the condition of each packaged alert in real agents, and waits until Prometheus fires it.
 
-Each case is a cluster and a job of its own. The rules are the packaged ones without their `for` clauses, which
+Each case is a cluster and a job of its own. The rules are the packaged ones without their delays, which
 packaging/prometheus/alerts-test.yml covers. Needs HashiCorp's agent as `serf` on PATH.
 """
 
@@ -167,6 +167,18 @@ def firewall(cluster):
     cluster.expect("SerfMajorityLost")
 
 
+def brief_split(cluster: Cluster) -> None:
+    first, *others = (cluster.add() for _ in range(3))
+    for other in others:
+        first.wait_for_status(other, "alive")
+    wait_for("a scrape", lambda: query(f'serf_flaps_total{{instance="{first.ip}:7374"}}'))
+    first.drop("udp", "tcp")
+    for other in others:
+        first.wait_for_status(other, "failed")
+    run(*first.exec, "iptables", "-w", "-F")
+    cluster.expect("SerfBriefSplit")
+
+
 def relay(cluster: Cluster) -> None:
     _, one, other = (cluster.add() for _ in range(3))
     one.wait_for_status(other, "alive")
@@ -174,6 +186,7 @@ def relay(cluster: Cluster) -> None:
     for chain, end in (("INPUT", "-s"), ("OUTPUT", "-d")):
         run(*one.exec, "iptables", "-w", "-A", chain, end, other.ip, "-j", "DROP")
     cluster.expect("SerfPartialPartition")
+    cluster.expect("SerfNetworkLossy")
 
 
 def no_tcp(cluster: Cluster) -> None:
@@ -257,6 +270,8 @@ def upgrade(cluster):
 
 def start_prometheus(rules):
     (WORK / "targets").mkdir(parents=True)
+    # SerfAgentDown has its delay in its expression.
+    rules = rules.replace("up offset 2m", "up offset 4s").replace('"serf.*"}[2m]', '"serf.*"}[4s]')
     (WORK / "rules.yml").write_text(re.sub(r"(?m)^ +for: .*\n", "", rules))
     config = {
         "global": {"scrape_interval": "2s", "evaluation_interval": "2s"},
@@ -273,14 +288,16 @@ def main():
     rules = (PACKAGING / "prometheus/alerts.yml").read_text()
     start_prometheus(rules)
     wait_for("SerfNoAgents", lambda: query('ALERTS{alertname="SerfNoAgents"}'))
-    cases = [healthy, crashes, no_seed, wrong_key, firewall, relay, no_tcp, stalls]
+    cases = [healthy, crashes, no_seed, wrong_key, firewall, brief_split, relay, no_tcp, stalls]
     cases += [workload, full_disk, large_state, old_key, upgrade]
     clusters = [Cluster(f"serf-{case.__name__}") for case in cases]
     with ThreadPoolExecutor(len(cases)) as pool:
         list(pool.map(lambda case, cluster: case(cluster), cases, clusters))
     untested = set(re.findall(r"alert: (\w+)", rules)).difference({"SerfNoAgents"}, *(it.fired for it in clusters))
     assert not untested, f"no case for {untested}"
-    false_alarms = query('last_over_time(ALERTS{job="serf-healthy"}[10m])')
+    false_alarms = query('last_over_time(ALERTS{job="serf-healthy",alertname!="SerfNetworkLossy"}[10m])')
+    # One late answer is a large share of the first few probes, so that rule is judged only now.
+    false_alarms += query('ALERTS{job="serf-healthy"}')
     assert not false_alarms, false_alarms
     print("every alert has fired, and none in the healthy cluster")
 
