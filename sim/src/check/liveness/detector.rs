@@ -27,13 +27,21 @@ const MAX_PINGS: u64 = 32;
 ///   confirmations.
 #[derive(Debug, Clone, Default)]
 pub struct Suspicions {
-    /// By observer, suspect and incarnation: the local time at which it began, and the cluster size.
-    open: BTreeMap<(usize, Name, u32), (Instant, usize)>,
+    /// By observer, suspect and incarnation.
+    open: BTreeMap<(usize, Name, u32), OpenSuspicion>,
     /// By node: the local start of the current round, the pings before it, and all pings.
     rounds: [(Instant, u64, u64); FOLLOWED_NODES],
     lone: LoneFailure,
     judged: u64,
     judged_in_full: u64,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct OpenSuspicion {
+    /// The observer's local time, and the size of its cluster then.
+    began: Instant,
+    size: usize,
+    accuser: Option<usize>,
 }
 
 impl Suspicions {
@@ -46,9 +54,10 @@ impl Suspicions {
         let is_first = self.lone.is_first_verdict(world, &event.member);
         let key = (node, name.clone(), event.member.incarnation());
         let applies = params.lifeguard.suspicion && !host.leaving;
-        let Some((began, size)) = self.open.remove(&key).filter(|_| applies) else {
+        let Some(suspicion) = self.open.remove(&key).filter(|_| applies) else {
             return Ok(());
         };
+        let OpenSuspicion { began, size, .. } = suspicion;
         let is_lone = self.lone.applies(world);
         let has_had_batch = |node: &Node| node.counters().batches > 0;
         let has_batches = world.node(node).is_some_and(has_had_batch);
@@ -73,6 +82,11 @@ impl Suspicions {
             let mut limits = Vec::from_iter(world.hosts.iter().map(|it| limit(&it.params)));
             limits.sort_unstable();
             longest = longest.max(limits[limits.len() / 2]);
+            // But if one of that minority has noticed the failure, the others begin only with their own probe.
+            if let Some(accuser) = suspicion.accuser {
+                let with_next_probe = longest + CONFIRMATION_PROBES * params.probe_interval;
+                longest = limit(&world.hosts[accuser].params).clamp(longest, with_next_probe);
+            }
         }
         let lasted = host.clock.local(seen.at).since(began);
         self.judged += 1;
@@ -97,10 +111,14 @@ impl Check for Suspicions {
                 *round = Default::default();
                 self.open.retain(|key, _| key.0 != index);
             }
-            (What::Event(Event::Suspected { member, .. }), Some(_)) => {
+            (What::Event(Event::Suspected { member, by }), Some(_)) => {
                 let key = (index, member.name().clone(), member.incarnation());
-                let size = world.node(index).map_or(0, Node::alive_count);
-                self.open.insert(key, (now(), size));
+                let suspicion = OpenSuspicion {
+                    began: now(),
+                    size: world.node(index).map_or(0, Node::alive_count),
+                    accuser: world.index_of(by),
+                };
+                self.open.insert(key, suspicion);
             }
             (What::Event(Event::Member(it)), _) if it.kind == MemberEventKind::Failed => {
                 self.on_verdict(seen, it)?;
