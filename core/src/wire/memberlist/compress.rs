@@ -6,7 +6,7 @@ use core::fmt;
 use spin::Mutex;
 use weezl::{BitOrder, LzwStatus, decode, encode};
 
-use super::error::MessageError;
+use super::error::{InflateError, MessageError};
 use super::kind;
 use crate::secret;
 use crate::wire::msgpack::{Reader, Sink, append_record, append_text, append_uint, record};
@@ -215,24 +215,4 @@ impl fmt::Debug for Compressor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Compressor").finish_non_exhaustive()
     }
-}
-
-/// The reason why a message cannot be decompressed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum InflateError {
-    /// The compression algorithm is unknown.
-    #[error("compressed by an unknown algorithm {0}")]
-    Algorithm(u64),
-    /// The decompressed size exceeds the limit.
-    #[error("a message that decompresses to more than {cap} bytes")]
-    TooLarge {
-        /// The limit in bytes.
-        cap: usize,
-    },
-    /// The message is empty.
-    #[error("an empty compressed message")]
-    Empty,
-    /// The data is truncated or not compressed.
-    #[error("a compressed message that cannot be decompressed")]
-    Malformed,
 }

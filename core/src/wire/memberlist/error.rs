@@ -1,6 +1,5 @@
 //! Decoding errors. Each cause has its own variant, so that it can be counted.
 
-use super::compress::InflateError;
 use crate::wire::msgpack::Fault;
 
 /// An error in one message or push/pull entry. It does not affect the others.
@@ -108,4 +107,24 @@ impl From<Fault> for StreamError {
     fn from(fault: Fault) -> Self {
         Self::Message(fault.into())
     }
+}
+
+/// The reason why a message cannot be decompressed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum InflateError {
+    /// The compression algorithm is unknown.
+    #[error("compressed by an unknown algorithm {0}")]
+    Algorithm(u64),
+    /// The decompressed size exceeds the limit.
+    #[error("a message that decompresses to more than {cap} bytes")]
+    TooLarge {
+        /// The limit in bytes.
+        cap: usize,
+    },
+    /// The message is empty.
+    #[error("an empty compressed message")]
+    Empty,
+    /// The data is truncated or not compressed.
+    #[error("a compressed message that cannot be decompressed")]
+    Malformed,
 }

@@ -67,9 +67,9 @@ mod sync;
 mod tests;
 mod write;
 
-pub use compress::{Compressor, InflateError, Unpacker};
+pub use compress::{Compressor, Unpacker};
 pub use coordinate::{read_coordinate, write_coordinate};
-pub use error::{MessageError, PacketError, StreamError};
+pub use error::{InflateError, MessageError, PacketError, StreamError};
 pub use field::Origin;
 pub use filter::{FilterEntries, Names};
 pub use frame::Framing;
