@@ -17,30 +17,34 @@ use crate::time::Instant;
 const MEMBERS_PER_INTERVAL: usize = 2_000;
 const MAX_INTERVALS: usize = 5;
 
+/// The longest [`urgent_pause`], in gossip intervals. A reporter that has not yet heard of the outage still waits
+/// for that long.
+const OUTAGE_INTERVALS: u32 = 3;
+
 /// This many queued updates fill their packets, so waiting for more saves little.
 const FULL_QUEUE: usize = 64;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Pace {
     pause: Duration,
-    last_sent: Instant,
+    /// The end of the pause for an urgent update, or a full queue.
+    urgent_at: Instant,
     paused_until: Instant,
 }
 
 impl Pace {
     /// Schedules the timer for a queue that has grown to `queued` updates. An urgent one waits for at most
-    /// a gossip interval.
+    /// the [`urgent_pause`].
     pub(super) fn on_queued(&mut self, queued: usize, is_urgent: bool, cx: &mut Cx) {
         if is_urgent || queued > FULL_QUEUE {
-            let latest = self.last_sent + cx.params.gossip_interval;
-            self.paused_until = self.paused_until.min(latest);
+            self.paused_until = self.paused_until.min(self.urgent_at);
         }
         self.watch(cx);
     }
 
     /// Begins a pause of the given length.
     pub(super) fn hold(&mut self, time: Duration, cx: &Cx) {
-        self.last_sent = cx.now;
+        self.urgent_at = cx.now + cx.params.gossip_interval;
         self.paused_until = cx.now + time;
     }
 
@@ -61,7 +65,7 @@ impl Pace {
             true => (self.pause * 2).clamp(shortest_pause(cx), longest),
             false => shortest_pause(cx),
         };
-        self.last_sent = cx.now;
+        self.urgent_at = cx.now + urgent_pause(members, cx);
         self.paused_until = cx.now + self.pause;
         true
     }
@@ -71,7 +75,18 @@ pub(super) fn shortest_pause(cx: &Cx) -> Duration {
     cx.params.gossip_interval / 8
 }
 
+/// Returns how long an urgent update may wait. An outage brings new ones for half a minute, and every node answers
+/// each batch of verdicts with a ping, so a very large cluster then waits longer.
+pub(super) fn urgent_pause(members: &Members, cx: &Cx) -> Duration {
+    let pause = if members.has_few_suspects() {
+        cx.params.gossip_interval
+    } else {
+        longest_pause(members, cx).min(cx.params.gossip_interval * OUTAGE_INTERVALS)
+    };
+    pause.max(cx.relay_backoff())
+}
+
 pub(crate) fn longest_pause(members: &Members, cx: &Cx) -> Duration {
     let intervals = (members.table().live() / MEMBERS_PER_INTERVAL).clamp(1, MAX_INTERVALS);
-    cx.params.gossip_interval * intervals as u32
+    (cx.params.gossip_interval * intervals as u32).max(cx.relay_backoff())
 }

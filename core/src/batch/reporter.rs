@@ -10,7 +10,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::codec::Update;
-use super::pace::{longest_pause, shortest_pause};
+use super::pace::{longest_pause, shortest_pause, urgent_pause};
 use super::queue::{self, Changes, Queue};
 use super::roots::Roots;
 use super::unsent::Unsent;
@@ -180,9 +180,10 @@ impl Reporter {
         tree.send(&Peer::member(root, cx), &payload, cx);
         self.be_patient(busy_time(encoded.updates.len()), cx);
 
-        let pause_at_root = match encoded.updates.values().all(|it| it.is_urgent) {
-            true => cx.params.gossip_interval,
-            false => longest_pause(members, cx),
+        let pause_at_root = if encoded.updates.values().all(|it| it.is_urgent) {
+            urgent_pause(members, cx)
+        } else {
+            longest_pause(members, cx)
         };
         self.in_flight.push(InFlight {
             report: Report {

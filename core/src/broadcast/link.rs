@@ -359,6 +359,11 @@ impl Link {
         self.timeouts >= SILENT_TIMEOUTS
     }
 
+    /// Returns `true` if several large packets are in flight.
+    pub(super) fn is_bursting(&self) -> bool {
+        self.is_loading && self.in_flight.len() > 1
+    }
+
     /// Returns when the link was last used, if it has nothing to do.
     pub(super) fn idle_since(&self) -> Option<Instant> {
         (self.queue.is_empty() && self.in_flight.is_empty()).then_some(self.last_sent)
@@ -380,7 +385,8 @@ impl Link {
     /// Estimates how long a new item would take to be acknowledged.
     pub(super) fn delay(&self, now: Instant) -> Duration {
         let queued = self.queue.front().map_or(now, |item| item.created);
-        self.round_trip.measured() + now.since(queued)
+        let unanswered = now.since(self.unanswered_since.unwrap_or(now));
+        self.round_trip.measured().max(unanswered) + now.since(queued)
     }
 
     /// Returns true if a part of a repair delta has yet to be sent for the first time.

@@ -190,8 +190,10 @@ impl Links {
         // A link that has measured its path needs no assumption about it.
         let is_new = link.round_trip.measured().is_zero();
         let lag = if is_new { cx.lag() } else { cx.measured_lag() };
-        if lag > link.allowance.at(cx.now) {
-            link.allowance.raise(lag, cx.now, cx.params.probe_interval);
+        let delay = lag.max(cx.relay_backoff());
+        if delay > link.allowance.at(cx.now) {
+            link.allowance
+                .raise(delay, cx.now, cx.params.probe_interval);
         }
         let to = link.peer.dest;
         let room = link.peer.room(cx);
@@ -234,6 +236,7 @@ impl Links {
             self.shared_queue
                 .on_late_ack(addr, waited, cx.now, cx.params.probe_interval);
         }
+        let is_filling_queue = link.is_bursting() && waited >= TIMEOUT_MARGIN / 2;
         let items = link.on_ack(seq, flight, self.expected_round_trip, cx);
         if link.idle_since().is_some() {
             self.active.remove(&peer);
@@ -243,7 +246,26 @@ impl Links {
         }
 
         schedule(link, cx);
-        Some((link.peer.position, items))
+        let position = link.peer.position;
+        if is_filling_queue {
+            self.expect_queue(cx);
+        }
+        Some((position, items))
+    }
+
+    /// Lengthens all timeouts, because a burst has begun to fill a queue. That grows faster than acks can report, and
+    /// early timeouts would send the burst to each member behind it.
+    fn expect_queue(&mut self, cx: &Cx) {
+        let allowance = &mut self.shared_queue.allowance;
+        if allowance.at(cx.now) >= cx.params.probe_timeout {
+            return;
+        }
+        allowance.raise(cx.params.probe_timeout, cx.now, cx.params.probe_interval);
+        for peer in &self.active {
+            if let Some(link) = self.by_peer.get_mut(peer) {
+                link.allowance = *allowance;
+            }
+        }
     }
 
     /// Handles [`Timer::Link`]. Returns the items that need another relay, and adds to `silent`.

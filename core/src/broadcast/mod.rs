@@ -126,7 +126,8 @@ impl Broadcast {
 
     /// Returns true if a peer has stopped acknowledging, or takes longer than a probe timeout.
     pub(crate) fn is_unresponsive(&self, peer: PeerId, cx: &Cx) -> bool {
-        let is_late = |it: &Link| it.is_silent() || it.delay(cx.now) > cx.params.probe_timeout;
+        let patience = cx.params.probe_timeout + cx.relay_backoff();
+        let is_late = |it: &Link| it.is_silent() || it.delay(cx.now) > patience;
         self.links.get(peer).is_some_and(is_late)
     }
 
@@ -350,10 +351,15 @@ impl Broadcast {
         self.links.on_revival(cx)
     }
 
-    /// Returns the members next to this node on the ring, which are probably close on the network too.
-    pub(crate) fn neighbours(&mut self, members: &Members, cx: &Cx) -> Vec<Peer> {
+    /// Returns the eligible members next to this node on the ring, which are probably close on the network too.
+    pub(crate) fn neighbours(
+        &mut self,
+        is_eligible: impl Fn(Slot) -> bool + Copy,
+        members: &Members,
+        cx: &Cx,
+    ) -> Vec<Peer> {
         let ring = self.ring.view(members.table());
-        let neighbours = ring.neighbours(members.own(cx).profile.position);
+        let neighbours = ring.neighbours(members.own(cx).profile.position, is_eligible);
         neighbours.map(|it| Peer::member(&it.profile, cx)).collect()
     }
 

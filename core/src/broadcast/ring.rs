@@ -68,8 +68,7 @@ pub(crate) struct RingView<'a> {
 impl<'a> RingView<'a> {
     /// Returns the member at an index that [`members`](Self::members) has returned.
     pub(crate) fn get(self, index: usize) -> &'a Record {
-        let slot = self.table.find((&self.profile(index).name).into());
-        let record = slot.and_then(|slot| self.table.get(slot));
+        let record = self.slot(index).and_then(|slot| self.table.get(slot));
         record.expect("removing a live member changes the table's epoch")
     }
 
@@ -90,15 +89,21 @@ impl<'a> RingView<'a> {
         apart.min(self.sorted.len() - apart)
     }
 
-    /// Returns the alive members next to a position. If some of them share its subnet, or else its region, the
-    /// others are left out.
-    pub(crate) fn neighbours(self, position: u64) -> impl Iterator<Item = &'a Record> {
+    /// Returns the alive members next to a position, among those that `is_eligible` accepts. If some of them share
+    /// its subnet, or else its region, the others are left out.
+    pub(crate) fn neighbours(
+        self,
+        position: u64,
+        is_eligible: impl Fn(Slot) -> bool + Copy,
+    ) -> impl Iterator<Item = &'a Record> {
         let others = self.members(Sector {
             after: position,
             span: u64::MAX,
         });
+        let mut others = others.filter(move |index| self.slot(*index).is_some_and(is_eligible));
         let after = others.clone().take(NEIGHBOURS);
-        let before = others.skip(NEIGHBOURS).rev().take(NEIGHBOURS);
+        others.nth(NEIGHBOURS - 1);
+        let before = others.rev().take(NEIGHBOURS);
         let next = after.chain(before);
         let distance = move |index| {
             let difference = self.position(index) ^ position;
@@ -157,6 +162,10 @@ impl<'a> RingView<'a> {
 
     pub(super) fn position(self, index: usize) -> u64 {
         self.profile(index).position
+    }
+
+    fn slot(self, index: usize) -> Option<Slot> {
+        self.table.find((&self.profile(index).name).into())
     }
 
     fn profile(self, index: usize) -> &'a Profile {

@@ -18,12 +18,20 @@ const SIMULTANEOUS: Duration = Duration::from_millis(20);
 /// The longest [`Cx::lag`], in probe intervals.
 const MAX_LAG_PROBES: u32 = 8;
 
-/// The lag that is assumed when a region returns, in probe intervals.
+/// The lag that is assumed when another site returns, in probe intervals.
 const EXPECTED_LAG_PROBES: u32 = 2;
 
-/// Probe intervals for which it is assumed: without any sign of it, and after a single late ack.
+/// Probe intervals for which it is assumed: without any sign of it, after a missing ack, and after a late one.
 const UNCONFIRMED_PROBES: u32 = 12;
+const UNANSWERED_PROBES: u32 = 30;
 const CONFIRMED_PROBES: u32 = 60;
+
+/// The longest lag that is assumed after warnings, and for how long, in probe intervals.
+const MAX_WARNED_LAG_PROBES: u32 = 4;
+const WARNED_PROBES: u32 = 20;
+
+/// A suspicion and its refutation can wait for an overloaded relay at each level of the tree.
+const RELAY_BACKOFFS_TO_REFUTE: u32 = 16;
 
 /// The unanswered pings whose times are kept.
 const MAX_TIMED_PINGS: usize = 64;
@@ -57,6 +65,8 @@ pub(crate) struct SharedDelay {
     latest: Option<(SocketAddr, Instant)>,
     /// Whether only two acks have shown the delay.
     is_tentative: bool,
+    /// When an ack last arrived in time.
+    prompt_at: Instant,
 }
 
 /// What is added to a timeout, and until when.
@@ -96,7 +106,8 @@ impl SharedDelay {
     /// Withdraws the latest late ack if its peer is prompt again. A queue does not vanish like that, so the peer or
     /// this node has paused.
     #[inline]
-    fn on_prompt_ack(&mut self, peer: SocketAddr) {
+    fn on_prompt_ack(&mut self, peer: SocketAddr, now: Instant) {
+        self.prompt_at = now;
         if self.latest.take_if(|(late, _)| *late == peer).is_some() && self.is_tentative {
             self.allowance = Allowance::default();
         }
@@ -151,24 +162,69 @@ impl Cx {
         pings.shrink_to_fit();
     }
 
-    /// Assumes a lag because another region has returned. Healing can fill a slow link at once, and the first late
+    /// Assumes a lag because another site has returned. Healing can fill a slow link at once, and the first late
     /// ack would come after the suspicions.
     pub(crate) fn expect_lag(&mut self) {
         let interval = self.params.probe_interval;
-        let is_fixed_time = self.params.suspicion_max_mult == 0;
         // Flapping members must not slow a node down for good.
-        if !is_fixed_time && self.expected_lag_limit <= self.now {
+        if self.expected_lag_limit <= self.now {
             self.expected_lag_limit = self.now + interval * CONFIRMED_PROBES;
+            self.assume_lag(interval * EXPECTED_LAG_PROBES, UNCONFIRMED_PROBES);
+        }
+    }
+
+    /// Expects a lag for at least this many probe intervals, unless the settings ask for fixed timeouts.
+    fn assume_lag(&mut self, delay: Duration, probes: u32) {
+        if self.params.lifeguard.suspicion && self.params.suspicion_max_mult > 0 {
+            let until = self.now + self.params.probe_interval * probes;
             self.expected_lag = Allowance {
-                until: self.now + interval * UNCONFIRMED_PROBES,
-                delay: interval * EXPECTED_LAG_PROBES,
+                until: until.max(self.expected_lag.until),
+                delay: delay.max(self.expected_lag.at(self.now)),
             };
         }
     }
 
+    /// Returns `true` if the ack that has just arrived was prompt although many others are late. This node is then
+    /// not the cause of its lag.
+    #[inline]
+    pub(crate) fn has_found_full_link(&self) -> bool {
+        self.now < self.lag.allowance.until
+            && !self.lag.is_tentative
+            && self.lag.prompt_at == self.now
+    }
+
+    /// Returns the lag of which to [warn](super::lag_warnings) the cluster, unless it has just been warned.
+    pub(crate) fn take_lag_warning(&mut self) -> Option<Duration> {
+        let interval = self.params.probe_interval;
+        self.lag_warnings.take_turn(self.now, interval).then(|| {
+            self.on_lag_warning(self.addr, self.measured_lag());
+            self.measured_lag()
+        })
+    }
+
+    /// Handles a member's warning of the lag that it has measured.
+    pub(crate) fn on_lag_warning(&mut self, sender: SocketAddr, lag: Duration) {
+        let interval = self.params.probe_interval;
+        if self.lag_warnings.confirms(sender, self.now, interval) {
+            let lag = lag.clamp(
+                interval * EXPECTED_LAG_PROBES,
+                interval * MAX_WARNED_LAG_PROBES,
+            );
+            self.assume_lag(lag, WARNED_PROBES);
+        }
+    }
+
+    /// Keeps expecting a lag, because a member of another site has not answered in time. On a full link, the first
+    /// late ack can take several attempts.
+    pub(crate) fn on_far_timeout(&mut self) {
+        let sooner = self.params.probe_interval * (CONFIRMED_PROBES - UNANSWERED_PROBES);
+        self.expected_lag
+            .prolong(self.expected_lag_limit - sooner, self.now);
+    }
+
     /// Keeps expecting a lag, because a backlog is still arriving.
     pub(crate) fn prolong_expected_lag(&mut self) {
-        let until = self.now + self.params.probe_interval * UNCONFIRMED_PROBES;
+        let until = self.now + self.time_of_probes(UNCONFIRMED_PROBES);
         self.expected_lag.prolong(until, self.now);
     }
 
@@ -181,14 +237,14 @@ impl Cx {
             self.lag.on_late_ack(peer, waited, self.now, interval);
             self.expected_lag.prolong(self.expected_lag_limit, self.now);
         } else {
-            self.lag.on_prompt_ack(peer);
+            self.lag.on_prompt_ack(peer, self.now);
         }
     }
 
-    /// Returns how long a suspect may need for its refutation, because of the [lag](Self::lag). A full link also
-    /// loses packets, so that covers several attempts.
+    /// Returns how long a suspect may need for its refutation, because of the [lag](Self::lag) or a relay. A full
+    /// link also loses packets, so that covers several attempts.
     pub(crate) fn time_to_refute(&self) -> Duration {
-        self.lag() * 4
+        self.lag() * 4 + self.relay_backoff() * RELAY_BACKOFFS_TO_REFUTE
     }
 
     /// Returns how much longer to wait for an ack, because acks take longer than a probe timeout or are expected to. It

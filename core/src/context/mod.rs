@@ -2,11 +2,14 @@
 //!
 //! - `timers`: all deadlines
 //! - `outbox`: pending actions
-//! - `lag`: how slow the network is at present
+//! - `lag`, `lag_warnings`: how slow the network is at present
+//! - `backoff`: the same for an overloaded relay
 //! - `dest`, `peer`, `query`: the values that actions carry
 
+mod backoff;
 pub(crate) mod dest;
 pub(crate) mod lag;
+mod lag_warnings;
 pub(crate) mod outbox;
 pub(crate) mod peer;
 pub(crate) mod query;
@@ -20,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use self::dest::Dest;
 use self::lag::{Allowance, SharedDelay, TimedPings};
+use self::lag_warnings::LagWarnings;
 use self::outbox::{Outbox, Output};
 use self::peer::PeerId;
 use self::timers::Timers;
@@ -67,6 +71,8 @@ pub(crate) struct Cx {
     timed_pings: TimedPings,
     /// Until then a late ack prolongs the expected lag, and no other begins.
     expected_lag_limit: Instant,
+    lag_warnings: LagWarnings,
+    relay_delay: SharedDelay,
     next_command: u64,
     pub(crate) run_id: Option<u32>,
     pub(crate) release: Option<crate::member::release::Release>,
@@ -103,6 +109,8 @@ impl Cx {
             timed_pings: TimedPings::default(),
             expected_lag: Allowance::default(),
             expected_lag_limit: Instant::ZERO,
+            lag_warnings: LagWarnings::default(),
+            relay_delay: SharedDelay::default(),
             next_command: 0,
             run_id: None,
             release: None,

@@ -108,6 +108,13 @@ pub(crate) enum Payload<'a> {
     Receipt(#[serde(with = "postcard::fixint::le")] u64),
     Batch(Batch<'a>),
     BatchFragment(Fragment<'a>),
+    /// The lag that a member has measured. Versions before 0.1.5 relay and skip this.
+    LagWarning {
+        from: RawName<'a>,
+        millis: u32,
+        /// Keeps relays from dropping an equal warning as a duplicate.
+        seq: u32,
+    },
 }
 
 /// Membership updates, from the root to all members or from one member to the root.

@@ -61,6 +61,10 @@ impl Node {
             Change::RefutedHere { accuser } => {
                 self.cx.counters.refutations += 1;
                 self.push_pull.on_refutation();
+                self.repair.sites.on_refutation(&self.cx);
+                if self.repair.sites.were_apart(&self.members) {
+                    self.cx.expect_lag();
+                }
                 let own = self.members.get(self.cx.me);
                 let incarnation = own.map_or(0, |own| own.incarnation);
                 self.cx.event(Event::Refuted {
@@ -82,17 +86,25 @@ impl Node {
         if came || updated {
             self.broadcast.on_return(id());
         }
-        if before == Some(State::Dead) && self.broadcast.on_revival(&self.cx) {
-            self.repair.expect_backlog(&self.cx);
-            if self.members.is_in_other_region(slot, &self.cx) {
-                self.cx.expect_lag();
-            }
-        }
         if came {
             self.batcher.on_arrival(id(), slot, &self.cx);
+            if before == Some(State::Dead) {
+                self.on_revival(slot);
+            }
             self.report(slot, MemberEventKind::Join, cause);
         } else if updated {
             self.report(slot, MemberEventKind::Update, cause);
+        }
+    }
+
+    /// Handles the return of a failed member. Several at once are the end of a partition.
+    fn on_revival(&mut self, slot: Slot) {
+        self.repair.sites.on_return(slot, &self.cx);
+        if self.broadcast.on_revival(&self.cx) {
+            self.repair.expect_backlog(&self.cx);
+            if self.repair.sites.is_far(slot, &self.members, &self.cx) {
+                self.cx.expect_lag();
+            }
         }
     }
 

@@ -19,6 +19,13 @@ impl Node {
             ..
         } = self;
         for silent in broadcast.on_timer(members, cx) {
+            if paths.is_partitioned() && paths.is_relayed(silent.addr) {
+                cx.on_relay_timeout(silent.addr, members.table().live());
+                // If the relay has stopped instead, probes find another.
+                if cx.spares_relays() {
+                    continue;
+                }
+            }
             if silent.timeouts >= paths.timeouts_before_search(silent.addr, cx)
                 && !cx.is_lagging()
                 && paths.has_room_to_search(silent.addr, cx)

@@ -171,6 +171,7 @@ impl Node {
             Message::Path(encoded) => self.on_path_message(encoded),
             Message::HopAck(ack) => {
                 self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
+                self.warn_of_lag();
                 self.flush_state();
             }
             Message::Recipient(_) | Message::BatchOffer(_) => {}
@@ -363,6 +364,7 @@ impl Node {
                 }
                 let round_trip = self.cx.now.since(sent);
                 self.cx.on_round_trip(from, round_trip);
+                self.warn_of_lag();
                 self.broadcast.on_probe(round_trip);
                 if let Some(theirs) = checksums {
                     self.on_checksums(theirs, |node| node.members.get(slot));

@@ -2,8 +2,6 @@
 
 use alloc::vec::Vec;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
-
 use super::Node;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
@@ -12,9 +10,6 @@ use crate::message::{Checksums, Payload, RepairMessage, RepairStep, SyncExtensio
 use crate::repair::reconcile::{Request, summarize};
 use crate::repair::{Applied, GAP_TIMEOUT_PROBES, MAX_BUDGET, gap_delay, watch_gaps};
 use crate::wire::native::Items;
-
-/// How many members of a region get summaries from other regions while the network lags, on average.
-const FETCHERS_PER_REGION: u64 = 2;
 
 impl Node {
     /// Returns the checksums for a ping or an ack; `None` if this node takes no part in repair.
@@ -54,25 +49,15 @@ impl Node {
         let mut members_differ = false;
         for topic in self.repair.compare(own, theirs, &self.cx) {
             members_differ |= topic == Topic::Members;
-            let member = peer(self).filter(|member| self.has_turn(member));
+            let member = peer(self).filter(|member| {
+                self.repair
+                    .may_offer_to(&member.profile, &self.members, &self.cx)
+            });
             if let Some(peer) = self.repair_peer(member) {
                 self.send_summary(&peer, topic);
             }
         }
         members_differ
-    }
-
-    /// Returns `true` if a member may be offered a repair now. Behind a full link, a few members of a region fetch
-    /// for all of it.
-    #[cold]
-    fn has_turn(&self, member: &Record) -> bool {
-        let peer = &member.profile;
-        if !self.repair.spares_far_links(&self.cx) || peer.shares_region(&self.own_record().profile)
-        {
-            return true;
-        }
-        let turn = xxh3_64_with_seed(&self.cx.now.as_nanos().to_le_bytes(), peer.id);
-        turn % (self.members.size_of_region(peer).max(1) as u64) < FETCHERS_PER_REGION
     }
 
     /// Schedules a repair of the members, from a refutation until local health has recovered. The node may
@@ -90,7 +75,7 @@ impl Node {
             return self.plan_catch_up();
         }
         if self.repair.last_members_checksum() != self.checksums().topics[Topic::Members as usize]
-            && let Some(peer) = self.random_peer_in_region()
+            && let Some(peer) = self.random_peer_in_site()
         {
             self.send_repair(&peer, Topic::Members, RepairStep::Continue, &[]);
             self.plan_catch_up();
@@ -128,7 +113,7 @@ impl Node {
             let peer = if self.repair.is_receiving_backlog(topic, &self.cx) {
                 self.random_neighbour()
             } else if self.repair.spares_far_links(&self.cx) {
-                self.random_peer_in_region()
+                self.random_peer_in_site()
             } else {
                 self.random_repair_peer()
             };
@@ -170,7 +155,10 @@ impl Node {
     fn on_summary(&mut self, peer: &Peer, topic: Topic, summary: &[u8]) {
         let addr = peer.dest.addr;
         let is_neighbour = || {
-            let neighbours = self.broadcast.neighbours(&self.members, &self.cx);
+            let neighbours =
+                self.repair
+                    .sites
+                    .neighbours(&mut self.broadcast, &self.members, &self.cx);
             neighbours.iter().any(|neighbour| neighbour.id == peer.id)
         };
         if !self.repair.may_request(topic, addr, is_neighbour, &self.cx)
@@ -235,7 +223,9 @@ impl Node {
 
     #[cold]
     fn send_summary(&mut self, to: &Peer, topic: Topic) {
-        if self.repair.may_serve(&mut self.cx) {
+        // While batches are held back, the members differ between any two nodes.
+        let is_futile = topic == Topic::Members && self.cx.spares_relays();
+        if !is_futile && self.repair.may_serve(&mut self.cx) {
             let summary = summarize(&self.entries(topic), self.push_pull.draw() as u32);
             self.send_repair(to, topic, RepairStep::Summary, &summary);
         }
@@ -272,7 +262,9 @@ impl Node {
     }
 
     fn neighbours(&mut self) -> Vec<Peer> {
-        self.broadcast.neighbours(&self.members, &self.cx)
+        self.repair
+            .sites
+            .neighbours(&mut self.broadcast, &self.members, &self.cx)
     }
 
     fn random_neighbour(&mut self) -> Option<Peer> {
@@ -287,14 +279,14 @@ impl Node {
         self.repair_peer(self.members.random(key, &self.cx, able))
     }
 
-    /// Like [`random_repair_peer`](Self::random_repair_peer), but prefers this node's region. When a partition heals,
-    /// all nodes ask at once, and the link between two regions may be slow.
-    fn random_peer_in_region(&mut self) -> Option<Peer> {
+    /// Like [`random_repair_peer`](Self::random_repair_peer), but prefers this node's site. When a partition heals,
+    /// all nodes ask at once, and the link between two sites may be slow.
+    fn random_peer_in_site(&mut self) -> Option<Peer> {
         let key = self.push_pull.draw();
-        let own = &self.own_record().profile;
-        let is_near = |_, record: &Record| {
-            let peer = &record.profile;
-            record.state() == State::Alive && peer.tree && peer.shares_region(own)
+        let is_near = |slot, record: &Record| {
+            record.state() == State::Alive
+                && record.profile.tree
+                && !self.repair.sites.is_far(slot, &self.members, &self.cx)
         };
         let near = self.repair_peer(self.members.random(key, &self.cx, is_near));
         near.or_else(|| self.random_repair_peer())

@@ -1,6 +1,7 @@
 //! Passes the payloads that arrive over [links](crate::broadcast) to the parts whose data they carry.
 
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use super::Node;
 use crate::keyring::report::KeyOperation;
@@ -20,6 +21,24 @@ impl Node {
                 }
                 payload => self.on_payload(payload, hop.source, ack_to),
             }
+        }
+    }
+
+    /// Warns a large cluster if the latest ack shows that some link is full.
+    #[inline]
+    pub(super) fn warn_of_lag(&mut self) {
+        if self.cx.has_found_full_link()
+            && self.uses_batches()
+            && !self.detector.stalls.are_frequent(&self.cx)
+            && let Some(lag) = self.cx.take_lag_warning()
+        {
+            let name = self.cx.name.clone();
+            let warning = Payload::LagWarning {
+                from: (&name).into(),
+                millis: lag.as_millis().try_into().unwrap_or(u32::MAX),
+                seq: self.cx.take_seq(),
+            };
+            self.send_to_all(&warning);
         }
     }
 
@@ -95,6 +114,11 @@ impl Node {
             Some(Payload::Repair(message)) => self.on_repair(&message),
             Some(Payload::Direct(message, kind)) => {
                 self.on_linked_message(&message, kind, ack_to);
+            }
+            Some(Payload::LagWarning { from, millis, .. }) => {
+                if let Some(sender) = members.named(from).filter(|_| cx.batches) {
+                    cx.on_lag_warning(sender.profile.addr, Duration::from_millis(millis.into()));
+                }
             }
             Some(Payload::Receipt(id)) => self.direct.on_result(id, Ok(()), cx),
             Some(Payload::Fragment(_) | Payload::BatchFragment(_)) | None => {

@@ -136,6 +136,10 @@ impl Node {
                 .envelope
                 .on_probe_timeout(target.profile.addr, cx);
         }
+        let is_far = |target| self.repair.sites.is_far(target, members, cx);
+        if self.detector.target().is_some_and(is_far) {
+            cx.on_far_timeout();
+        }
         // Unless there is a sign of a partition, the member is probably pausing, and a search would be wasted.
         if self.paths.has_detours()
             && let Some(target) = self.detector.target()

@@ -18,9 +18,11 @@
 //!
 //! - `reconcile`: finding the entries that differ
 //! - `fetch`: the transfers in flight, with their sizes and timeouts
+//! - `sites`: the members that may be behind a slow link
 
 mod fetch;
 pub(crate) mod reconcile;
+mod sites;
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -29,8 +31,11 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::fetch::MAX_BUDGET;
 use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET};
+use self::sites::Sites;
 use crate::context::Cx;
 use crate::context::timers::Timer;
+use crate::member::Profile;
+use crate::membership::Members;
 use crate::message::{Checksums, Topic};
 use crate::time::Instant;
 
@@ -132,6 +137,7 @@ pub(crate) struct Repair {
     serving_until: Instant,
     keep_gaps_until: Instant,
     fetches: Fetches,
+    pub(crate) sites: Sites,
 }
 
 impl Repair {
@@ -212,7 +218,7 @@ impl Repair {
         self.keep_gaps_until <= cx.now && !events.has_received_backlog(BACKLOG_PATIENCE_PROBES, cx)
     }
 
-    /// Returns true if the links to other regions may be full. Comparing checksums then brings data into a region,
+    /// Returns true if the links to other sites may be full. Comparing checksums then brings data into a site,
     /// and its members ask only each other for their gaps.
     pub(crate) fn spares_far_links(&self, cx: &Cx) -> bool {
         let has_checksums = !cx.params.push_pull_interval.is_zero();
@@ -220,6 +226,16 @@ impl Repair {
             |topic: &Schedule| topic.has_received_backlog(BACKLOG_PATIENCE_PROBES, cx);
         let is_healing = cx.now < self.keep_gaps_until || self.topics.iter().any(had_backlog);
         has_checksums && (is_healing || cx.is_lagging())
+    }
+
+    /// Returns true if a member whose checksum differs may be sent a summary now.
+    #[cold]
+    pub(crate) fn may_offer_to(&self, peer: &Profile, members: &Members, cx: &Cx) -> bool {
+        if !self.spares_far_links(cx) {
+            return true;
+        }
+        let slot = members.table().find((&peer.name).into());
+        slot.is_some_and(|slot| self.sites.has_turn(slot, members, cx))
     }
 
     /// Returns true if a peer's summary may be answered with a request.

@@ -70,6 +70,39 @@ fn large_and_mixed_clusters_heal_over_a_link_that_delays_probes() -> Result<(), 
 }
 
 #[test]
+fn sites_without_region_tags_heal_as_well() -> Result<(), Failure> {
+    let untagged = [
+        ("cluster.region_tags", "false"),
+        ("cluster.nodes", "120"),
+        ("network.regions.nodes", "[60, 60]"),
+    ];
+    let healing = two_sites_with(&untagged).measure_healing(Backlog::Events, 500, 32_000, 0)?;
+    assert!(healing.backlog.is_some_and(|it| it < 60.0), "{healing:?}");
+    assert!(
+        healing.crossing_bytes < 3 * healing.backlog_bytes,
+        "{healing:?}"
+    );
+    assert_eq!(healing.failures + healing.missed, 0, "{healing:?}");
+    Ok(())
+}
+
+#[test]
+fn senders_that_ignore_a_full_link_fail_no_member_of_a_large_cluster() {
+    let flood = "[{ every = '8ms', from = '10s', until = '20s', event = { nodes = '0..3', payload = 400 } }]";
+    let report = two_sites_with(&[
+        ("lasts", "60s"),
+        ("cluster.joined", "true"),
+        ("cluster.nodes", "120"),
+        ("network.regions.nodes", "[60, 60]"),
+        ("network.regions.bytes_per_second", "32000"),
+        ("work", flood),
+    ])
+    .run(0);
+    assert!(report.held(), "{report}");
+    assert_eq!(report.tally("running nodes taken for failed"), Some(0));
+}
+
+#[test]
 fn a_load_above_the_capacity_of_a_link_slows_its_senders_and_fails_no_member() -> Result<(), Failure>
 {
     let mut world = World::builder(1).nodes(12).joined().build();

@@ -1,7 +1,10 @@
 //! A cluster is judged and measured while a network fault lasts.
 
+use std::time::Duration;
+
 use serf_sim::scenario::model::{Impact, Period};
 use serf_sim::scenario::{Report, Trial};
+use serf_sim::{Cut, Failure, World};
 
 const SPLIT: &str = "
     lasts = '200s'
@@ -189,4 +192,22 @@ fn sides_have_the_words_of_their_fault() {
         .run_observed(1, Vec::new(), &mut |_| true);
     let names = Vec::from_iter(Impact::sides(&world).into_iter().map(|side| side.side));
     assert_eq!(names, ["role=db", "all but role=db"]);
+}
+
+#[test]
+fn a_bridge_between_large_and_interleaved_halves_recovers_from_its_overload() -> Result<(), Failure>
+{
+    let mut world = World::builder(0).nodes(700).joined().build();
+    // Addresses say nothing about the sides, so every other hop of the tree crosses node 0.
+    let (side, other): (Vec<_>, Vec<_>) =
+        (1..700_usize).partition(|node| node.pow(3) % 1_013 < 506);
+    world.cut(Cut::between(side, other));
+    let suspicions = |world: &World| world.node(1).expect("it runs").counters().suspicions;
+    world.run_for(Duration::from_secs(25))?;
+    let at_first = suspicions(&world);
+    world.run_for(Duration::from_secs(5))?;
+    assert!(at_first > 0);
+    assert_eq!(suspicions(&world), at_first);
+    assert!(world.nodes().all(|(_, node)| node.counters().burials == 0));
+    Ok(())
 }

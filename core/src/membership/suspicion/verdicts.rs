@@ -157,7 +157,7 @@ impl Members {
     /// Drops the verdicts on members whose refutation may be in the queue of a full link. The pings of all nodes
     /// would keep it full.
     fn drop_premature(&self, verdicts: &mut Vec<Verdict>, cx: &Cx) {
-        if cx.is_lagging() {
+        if cx.is_lagging() || cx.spares_relays() {
             verdicts.retain(|verdict| self.table.age(verdict.slot, cx.now) >= cx.time_to_refute());
         }
     }

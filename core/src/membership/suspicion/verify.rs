@@ -61,7 +61,7 @@ impl Members {
     /// no more are due.
     pub(crate) fn expire_suspicion(&mut self, cx: &mut Cx) -> Option<Expiry> {
         while let Some((slot, mut suspicion)) = self.suspicions.first_due(cx.now) {
-            if cx.is_lagging() {
+            if cx.is_lagging() || cx.spares_relays() {
                 // Peers have learned of the suspicion later, and would drop an earlier verdict.
                 let wanted = cx.time_to_refute() + cx.lag();
                 suspicion
@@ -258,5 +258,6 @@ impl Members {
 /// wait ends with a round of its own, because the member may have restarted since the last.
 fn await_late_answer(suspicion: &Suspicion, cx: &Cx) -> Option<(Stage, Instant)> {
     let next_round = suspicion.deadline() + cx.time_to_refute();
-    (cx.is_lagging() && cx.now < next_round).then_some((Stage::Waiting, next_round))
+    let is_delayed = cx.is_lagging() || cx.spares_relays();
+    (is_delayed && cx.now < next_round).then_some((Stage::Waiting, next_round))
 }
