@@ -208,6 +208,7 @@ fn a_bridge_between_large_and_interleaved_halves_recovers_from_its_overload() ->
     world.run_for(Duration::from_secs(5))?;
     assert!(at_first > 0);
     assert_eq!(suspicions(&world), at_first);
-    assert!(world.nodes().all(|(_, node)| node.counters().burials == 0));
+    let failures = |node| world.node(node).expect("it runs").counters().burials;
+    assert_eq!((0..700).map(failures).sum::<u64>(), 0);
     Ok(())
 }
