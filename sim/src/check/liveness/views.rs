@@ -93,8 +93,11 @@ fn missed_update(world: &World, ahead: &Node, behind: &Node) -> Option<Member> {
         };
         let current = member.status() == Status::Alive && !member.suspected();
         let host = world.host_of(member).filter(|_| current);
-        host.is_some_and(|it| !world.hosts[it].refused)
-            && behind.member(member.name()).is_none_or(outdated)
+        host.is_some_and(|index| {
+            let host = &world.hosts[index];
+            // A node that does not list a stopped member at all has the better view.
+            !host.refused && behind.member(member.name()).map_or(host.is_up(), outdated)
+        })
     })
 }
 

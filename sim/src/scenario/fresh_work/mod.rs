@@ -151,13 +151,18 @@ impl FreshWork<'_> {
     }
 
     /// Runs until a command has ended, and returns its outcome.
-    fn outcome(&mut self, Pending { node, id, earlier }: Pending) -> Result<Outcome, Failure> {
+    fn outcome(&mut self, command: Pending) -> Result<Outcome, Failure> {
+        self.outcome_within(self.limit, command)
+    }
+
+    fn outcome_within(&mut self, limit: Duration, command: Pending) -> Result<Outcome, Failure> {
+        let Pending { node, id, earlier } = command;
         let outcome = |world: &World| {
             let mut outcomes = world.hosts[node].outcomes[earlier..].iter();
             outcomes.find(|it| it.0 == id).map(|it| it.1.clone())
         };
         let has_ended = |world: &World| outcome(world).is_some();
-        wait(self.world, self.limit, "a command ends", has_ended)?;
+        wait(self.world, limit, "a command ends", has_ended)?;
         Ok(outcome(self.world).expect("the command has ended"))
     }
 

@@ -69,14 +69,17 @@ impl FreshWork<'_> {
         let freezes_after = self.pick(&[SLOW_LINK / 2, SLOW_LINK * 3 / 2]);
         self.world.run_for(freezes_after)?;
         self.world.pause(peer);
-        self.outcome(join)?;
-        self.world.resume(peer);
         // Connecting, sending and receiving each have the full timeout. A sender cannot tell a frozen peer from a
         // slow link, on which its bytes would still be on their way.
-        let bytes = written(self.world) - written_before;
-        let sending = Duration::from_secs(bytes.div_ceil(Config::MIN_STREAM_RATE.into()));
-        let on_time =
-            self.world.now().since(began) <= 3 * self.world.params.stream_timeout + sending;
+        let deadline = |world: &World| {
+            let bytes = written(world) - written_before;
+            let sending = Duration::from_secs(bytes.div_ceil(Config::MIN_STREAM_RATE.into()));
+            began + 3 * world.params.stream_timeout + sending
+        };
+        let limit = self.limit + deadline(self.world).since(began);
+        self.outcome_within(limit, join)?;
+        self.world.resume(peer);
+        let on_time = self.world.now() <= deadline(self.world);
         self.require("a stream to a frozen peer times out", on_time)
     }
 
