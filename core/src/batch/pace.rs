@@ -17,10 +17,6 @@ use crate::time::Instant;
 const MEMBERS_PER_INTERVAL: usize = 2_000;
 const MAX_INTERVALS: usize = 5;
 
-/// The longest [`urgent_pause`], in gossip intervals. A reporter that has not yet heard of the outage still waits
-/// for that long.
-const OUTAGE_INTERVALS: u32 = 3;
-
 /// This many queued updates fill their packets, so waiting for more saves little.
 const FULL_QUEUE: usize = 64;
 
@@ -65,7 +61,7 @@ impl Pace {
             true => (self.pause * 2).clamp(shortest_pause(cx), longest),
             false => shortest_pause(cx),
         };
-        self.urgent_at = cx.now + urgent_pause(members, cx);
+        self.urgent_at = cx.now + urgent_pause(cx);
         self.paused_until = cx.now + self.pause;
         true
     }
@@ -75,15 +71,9 @@ pub(super) fn shortest_pause(cx: &Cx) -> Duration {
     cx.params.gossip_interval / 8
 }
 
-/// Returns how long an urgent update may wait. An outage brings new ones for half a minute, and every node answers
-/// each batch of verdicts with a ping, so a very large cluster then waits longer.
-pub(super) fn urgent_pause(members: &Members, cx: &Cx) -> Duration {
-    let pause = if members.has_few_suspects() {
-        cx.params.gossip_interval
-    } else {
-        longest_pause(members, cx).min(cx.params.gossip_interval * OUTAGE_INTERVALS)
-    };
-    pause.max(cx.relay_backoff())
+/// Returns how long an urgent update may wait.
+pub(super) fn urgent_pause(cx: &Cx) -> Duration {
+    cx.params.gossip_interval.max(cx.relay_backoff())
 }
 
 pub(crate) fn longest_pause(members: &Members, cx: &Cx) -> Duration {

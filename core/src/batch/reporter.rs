@@ -181,7 +181,7 @@ impl Reporter {
         self.be_patient(busy_time(encoded.updates.len()), cx);
 
         let pause_at_root = if encoded.updates.values().all(|it| it.is_urgent) {
-            urgent_pause(members, cx)
+            urgent_pause(cx)
         } else {
             longest_pause(members, cx)
         };
