@@ -166,16 +166,17 @@ impl Cx {
     /// ack would come after the suspicions.
     pub(crate) fn expect_lag(&mut self) {
         let interval = self.params.probe_interval;
+        let is_fixed_time = self.params.suspicion_max_mult == 0;
         // Flapping members must not slow a node down for good.
-        if self.expected_lag_limit <= self.now {
+        if !is_fixed_time && self.expected_lag_limit <= self.now {
             self.expected_lag_limit = self.now + interval * CONFIRMED_PROBES;
             self.assume_lag(interval * EXPECTED_LAG_PROBES, UNCONFIRMED_PROBES);
         }
     }
 
-    /// Expects a lag for at least this many probe intervals, unless the settings ask for fixed timeouts.
+    /// Expects a lag for at least this many probe intervals. Plain SWIM expects none.
     fn assume_lag(&mut self, delay: Duration, probes: u32) {
-        if self.params.lifeguard.suspicion && self.params.suspicion_max_mult > 0 {
+        if self.params.lifeguard.suspicion {
             let until = self.now + self.params.probe_interval * probes;
             self.expected_lag = Allowance {
                 until: until.max(self.expected_lag.until),
@@ -214,9 +215,9 @@ impl Cx {
         }
     }
 
-    /// Keeps expecting a lag, because a member of another site has not answered in time. On a full link, the first
-    /// late ack can take several attempts.
-    pub(crate) fn on_far_timeout(&mut self) {
+    /// Keeps expecting a lag, because a member of another site has not even answered helpers. On a full link, the
+    /// first late ack can take several attempts.
+    pub(crate) fn on_far_silence(&mut self) {
         let sooner = self.params.probe_interval * (CONFIRMED_PROBES - UNANSWERED_PROBES);
         self.expected_lag
             .prolong(self.expected_lag_limit - sooner, self.now);
@@ -224,7 +225,8 @@ impl Cx {
 
     /// Keeps expecting a lag, because a backlog is still arriving.
     pub(crate) fn prolong_expected_lag(&mut self) {
-        let until = self.now + self.time_of_probes(UNCONFIRMED_PROBES);
+        let longest = self.params.probe_interval * UNANSWERED_PROBES;
+        let until = self.now + self.time_of_probes(UNCONFIRMED_PROBES).min(longest);
         self.expected_lag.prolong(until, self.now);
     }
 
@@ -330,6 +332,32 @@ mod tests {
             }
             assert_eq!((seconds, cx.is_lagging()), (expected, false));
         }
+    }
+
+    #[test]
+    fn a_fixed_detection_time_allows_for_a_lag_that_peers_have_measured_but_not_for_a_guess() {
+        let mut cx = Cx::alone(crate::Config {
+            suspicion_max_mult: 0,
+            ..crate::Config::lan()
+        });
+        cx.expect_lag();
+        cx.on_lag_warning(host(2), Duration::MAX);
+        assert!(!cx.is_lagging());
+        cx.on_lag_warning(host(3), Duration::MAX);
+        assert_eq!(cx.lag(), Duration::from_secs(4));
+    }
+
+    #[test]
+    fn the_last_piece_of_a_backlog_prolongs_even_the_longest_lag_only_briefly() {
+        let mut cx = Cx::alone(crate::Config::lan());
+        cx.expect_lag();
+        for peer in [1, 2] {
+            cx.now = cx.now + Duration::from_secs(1);
+            cx.on_round_trip(host(peer), Duration::from_secs(10));
+        }
+        cx.prolong_expected_lag();
+        cx.now = cx.now + Duration::from_secs(60);
+        assert!(!cx.is_lagging());
     }
 
     #[test]

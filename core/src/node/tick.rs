@@ -136,10 +136,6 @@ impl Node {
                 .envelope
                 .on_probe_timeout(target.profile.addr, cx);
         }
-        let is_far = |target| self.repair.sites.is_far(target, members, cx);
-        if self.detector.target().is_some_and(is_far) {
-            cx.on_far_timeout();
-        }
         // Unless there is a sign of a partition, the member is probably pausing, and a search would be wasted.
         if self.paths.has_detours()
             && let Some(target) = self.detector.target()
@@ -157,6 +153,10 @@ impl Node {
         self.close_probe_stream();
         let may_wait = self.uses_batches();
         let Self { cx, members, .. } = self;
+        let is_far = |target| self.repair.sites.is_far(target, members, cx);
+        if self.detector.target().is_some_and(is_far) {
+            cx.on_far_silence();
+        }
         if self.detector.misses_nacks()
             && let Some(target) = self.detector.target()
         {

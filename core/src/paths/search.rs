@@ -34,6 +34,9 @@ const MAX_SEARCHES: usize = 128;
 /// The relays that one search tries, including those from hints.
 const MAX_TRIED: usize = 32;
 
+/// The relays that a round tries even if probes have fewer helpers. It would take minutes to find a rare one.
+const MIN_RELAYS_PER_ROUND: usize = 3;
+
 /// The slots that a round examines for random relays. Most members may be suspects.
 const MAX_DRAWS: usize = 64;
 
@@ -254,7 +257,10 @@ impl Paths {
     }
 
     fn try_relays(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
-        let mut count = usize::from(cx.params.indirect_checks);
+        let mut count = match cx.params.indirect_checks {
+            0 => return,
+            helpers => MIN_RELAYS_PER_ROUND.max(helpers.into()),
+        };
         if search.round + 2 >= ROUNDS && self.has_detours() {
             // The best relays get further tries, because a busy one drops datagrams. They must not displace the
             // random ones.

@@ -35,6 +35,8 @@ macro_rules! scenarios_hold {
 
 scenarios_hold! {
     brief_detours_do_not_multiply_the_traffic: "64000385-detours-under-loss",
+    a_fixed_detection_time_withholds_no_confirmation: "68002761-confirmation-of-a-slow-peer",
+    a_single_helper_does_not_slow_the_search_for_a_relay: "68001689-rare-relay",
     a_redial_brings_back_a_path: "48-one-stream-to-one-peer",
     an_event_waits_for_the_gossip_interval_of_its_sender: "62000668-own-gossip-interval",
     a_partition_loses_no_event_silently: "both-sides-send",

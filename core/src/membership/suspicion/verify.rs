@@ -38,14 +38,15 @@ impl Members {
     /// Starts the timer of a member that has been silent for `age`.
     pub(crate) fn time_suspicion(&mut self, slot: Slot, by: Accuser, age: Duration, cx: &mut Cx) {
         let members = self.table.live();
-        // Confirmations do not shorten a fixed timeout. Two show that the suspicion has spread.
+        let others = members.saturating_sub(2);
+        // Confirmations do not shorten a fixed timeout. Two show that the suspicion has spread, and peers with other
+        // settings wait for them.
         let limit = match cx.params.suspicion_max_mult {
-            0 => 2,
+            0 => others.min(2) as u32,
             _ => u32::MAX,
         };
         let wanted = cx.params.suspicion_mult.saturating_sub(2).min(limit);
         // In a small cluster, confirmations cannot be expected.
-        let others = members.saturating_sub(2);
         let enough = cx.params.lifeguard.suspicion && others >= wanted as usize;
         let wanted = if enough { wanted } else { 0 };
         let mut suspicion = Suspicion::new(by, wanted, Scale::of(members), &cx.params, cx.now);
