@@ -31,7 +31,7 @@ pub(crate) struct Sites {
     /// A bit for each slot whose member has returned in the latest episode.
     returned: Vec<u64>,
     returned_count: usize,
-    /// Whether this node was accused too. Members that have only restarted accuse nobody.
+    /// Whether this node has refuted in that episode. A partition makes it refute, and restarts of its peers do not.
     has_refuted: bool,
     episode_end: Instant,
 }
