@@ -107,9 +107,10 @@ impl Node {
                 });
                 let entries: Vec<Result<_, ()>> = entries.map(Ok).collect();
                 // A node that lacked this much has missed batches. Otherwise the root may lack it too.
-                let source = match delta.len() > self.cx.packet_capacity {
-                    true => Source::Cluster,
-                    false => Source::Local,
+                let source = if delta.len() > self.cx.packet_capacity {
+                    Source::Cluster
+                } else {
+                    Source::Local
                 };
                 self.merge_entries(entries.into_iter(), source, |_, _| false, |_, ()| ());
             }

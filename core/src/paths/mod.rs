@@ -118,6 +118,20 @@ impl Paths {
         }
     }
 
+    /// Returns the direct challenges that precede a search for a peer.
+    ///
+    /// At the edge of a zone, wrong guesses raise false alarms although the network is fast. They must not delay
+    /// the search for an untried peer.
+    fn head_start(&self, peer: SocketAddr, cx: &Cx) -> u8 {
+        let is_untried =
+            !self.routes.has_answered_directly(peer) && self.routes.guess_relay(peer, cx).is_none();
+        if is_untried && self.routes.has_established() && !cx.is_lagging() {
+            0
+        } else {
+            self.caution.head_start(cx)
+        }
+    }
+
     /// Returns the lasting detours to live members, sorted by name.
     pub(crate) fn detours(&self, members: &Members, cx: &Cx) -> Vec<Detour> {
         self.routes.describe(members, cx)

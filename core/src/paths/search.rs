@@ -191,7 +191,7 @@ impl Paths {
             peer,
             began: cx.now,
             has_begun: false,
-            head_start: self.caution.head_start(cx),
+            head_start: self.head_start(record.profile.addr, cx),
             round: 0,
             rounds,
             due: cx.now + delay,

@@ -23,6 +23,7 @@ mod mass_changes;
 mod members;
 mod membership;
 mod owners;
+mod paths;
 mod postmortem;
 mod random_faults;
 mod reconstruction;

@@ -1,0 +1,68 @@
+//! Paths in a large cluster, where a node has tried only a few of its peers.
+
+use std::time::Duration;
+
+use serf_core::{Event, Side};
+use serf_sim::{Cut, Failure, World};
+
+const NODES: usize = 1_000;
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Returns three zones, of which two have been cut apart for a while. Their edges are not those of subnets.
+fn three_zones() -> Result<World, Failure> {
+    let mut world = World::builder(0).nodes(NODES).joined().build();
+    world.cut(Cut::between(0..333, 333..666));
+    world.run_for(15 * SECOND)?;
+    Ok(world)
+}
+
+/// Sends an event, and returns how many other nodes have it within a time.
+fn receivers(world: &mut World, sender: usize, time: Duration) -> Result<usize, Failure> {
+    let sent = world.user_event(sender, "deploy", &[]).unwrap();
+    let deadline = world.now() + time;
+    let mut receivers = 0;
+    while let Some(logged) = world.next_event(deadline)? {
+        let is_sent = matches!(logged.event, Event::User(event) if event.ltime == sent);
+        receivers += usize::from(is_sent && logged.node != sender);
+    }
+    Ok(receivers)
+}
+
+#[test]
+fn wrong_guesses_at_the_edge_of_a_zone_do_not_delay_events() -> Result<(), Failure> {
+    let mut world = three_zones()?;
+    let mut late = 0;
+    for sender in (0..NODES).step_by(50) {
+        late += usize::from(receivers(&mut world, sender, SECOND / 10)? < NODES - 1);
+        world.run_for(SECOND / 2)?;
+    }
+    assert!(late <= 2, "{late} of 20 events are late");
+    Ok(())
+}
+
+#[test]
+fn all_direct_paths_return_after_a_repair() -> Result<(), Failure> {
+    let nodes_with_detours = |world: &World| {
+        let reports = (0..NODES).map(|node| world.node(node).unwrap().reachability());
+        reports.filter(|report| !report.detours.is_empty()).count()
+    };
+    let mut world = three_zones()?;
+    assert!(nodes_with_detours(&world) > NODES / 2);
+
+    world.heal_all();
+    world.run_for(10 * SECOND)?;
+    assert_eq!(nodes_with_detours(&world), 0);
+    Ok(())
+}
+
+#[test]
+fn a_node_soon_knows_that_it_is_cut_off() -> Result<(), Failure> {
+    for nodes in [20, 200, NODES] {
+        let mut world = World::builder(0).nodes(nodes).joined().build();
+        world.cut(Cut::between(0..1, 1..nodes));
+        world.run_for(15 * SECOND)?;
+        let side = |node| world.node(node).unwrap().reachability().side;
+        assert_eq!([side(0), side(1)], [Side::CutOff, Side::Majority]);
+    }
+    Ok(())
+}
