@@ -4,12 +4,16 @@
 //! glommio supports only Linux. On other systems this crate is empty and has no dependencies.
 //! Portable programs can list it under `[target.'cfg(target_os = "linux")'.dependencies]`.
 //!
-//! ```no_run
+//! ```
 //! # #[cfg(target_os = "linux")]
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! use glommio::LocalExecutorBuilder;
 //! use serf_glommio::{Config, Options};
 //!
+//! if let Err(missing) = serf_glommio::check() {
+//!     eprintln!("use another runtime here: {missing}");
+//!     return Ok(());
+//! }
 //! serf_glommio::executor(LocalExecutorBuilder::default())?.run(async {
 //!     let options = |name| Options::new(name).bind("127.0.0.1:0").config(Config::local());
 //!     let alice = serf_glommio::bind(options("alice")).await?;

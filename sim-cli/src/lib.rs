@@ -1,5 +1,10 @@
 //! `serf-sim`: runs, explores, shrinks and compares simulated Serf clusters.
 //!
+//! ```sh
+//! serf-sim run cut-off-zone --report page.html    # one run, and a page that explains it
+//! serf-sim explore cut-off-zone --seeds 0..20     # exits with 1 if any seed misses an expectation
+//! ```
+//!
 //! The `serf-sim` library does the simulation, and `serf-sim-report` renders it.
 //! This crate adds files, the terminal and real time.
 //!

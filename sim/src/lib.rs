@@ -45,7 +45,7 @@
 //! ```
 //!
 //! To test your own async service on the simulated nodes, use the crate `serf-sim-runtime`. It runs the
-//! same scenarios, and its `sweep` takes the seeds from `SERF_SEEDS`.
+//! same scenarios, and its `Sweep` takes the seeds from `SERF_SEEDS`.
 //!
 //! The standard [checks](check) verify the protocol's invariants in every world. For other
 //! assertions, inspect the world or its [event log](World::events).
