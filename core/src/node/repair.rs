@@ -51,7 +51,7 @@ impl Node {
             members_differ |= topic == Topic::Members;
             let member = peer(self).filter(|member| {
                 self.repair
-                    .may_offer_to(&member.profile, &self.members, &self.cx)
+                    .may_offer_to(&member.profile, topic, &self.members, &self.cx)
             });
             if let Some(peer) = self.repair_peer(member) {
                 self.send_summary(&peer, topic);

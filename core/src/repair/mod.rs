@@ -222,16 +222,27 @@ impl Repair {
     /// and its members ask only each other for their gaps.
     pub(crate) fn spares_far_links(&self, cx: &Cx) -> bool {
         let has_checksums = !cx.params.push_pull_interval.is_zero();
-        let had_backlog =
-            |topic: &Schedule| topic.has_received_backlog(BACKLOG_PATIENCE_PROBES, cx);
-        let is_healing = cx.now < self.keep_gaps_until || self.topics.iter().any(had_backlog);
+        let is_healing = cx.now < self.keep_gaps_until || self.has_had_backlog(cx);
         has_checksums && (is_healing || cx.is_lagging())
+    }
+
+    fn has_had_backlog(&self, cx: &Cx) -> bool {
+        let mut topics = self.topics.iter();
+        topics.any(|topic| topic.has_received_backlog(BACKLOG_PATIENCE_PROBES, cx))
     }
 
     /// Returns true if a member whose checksum differs may be sent a summary now.
     #[cold]
-    pub(crate) fn may_offer_to(&self, peer: &Profile, members: &Members, cx: &Cx) -> bool {
-        if !self.spares_far_links(cx) {
+    pub(crate) fn may_offer_to(
+        &self,
+        peer: &Profile,
+        topic: Topic,
+        members: &Members,
+        cx: &Cx,
+    ) -> bool {
+        // Neighbours do not pass member updates on, so those wait only if the link has shown a sign of load.
+        let is_loaded = self.has_had_backlog(cx) || !cx.measured_lag().is_zero();
+        if !self.spares_far_links(cx) || topic == Topic::Members && !is_loaded {
             return true;
         }
         let slot = members.table().find((&peer.name).into());

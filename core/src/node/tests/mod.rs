@@ -31,6 +31,7 @@ mod recovery;
 mod refusals;
 mod requests;
 mod restarts;
+mod sites;
 mod states;
 mod unknown_peers;
 mod verdicts;

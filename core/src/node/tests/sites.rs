@@ -1,0 +1,31 @@
+//! Repair between the two sides of a healed partition.
+
+use super::*;
+use crate::message::Topic;
+
+#[test]
+fn member_updates_take_turns_only_on_a_link_that_has_shown_load() {
+    let mut cluster = Cluster::joined(24, Config::lan());
+    let node = &mut cluster.nodes[0];
+    let far = 12..24;
+    node.repair.sites.on_refutation(&node.cx);
+    for slot in far.clone() {
+        node.repair.sites.on_return(slot, &node.cx);
+    }
+    node.repair.expect_backlog(&node.cx);
+    let offers_to_all = |node: &Node, topic| {
+        far.clone().all(|slot| {
+            let peer = &node.members.get(slot).expect("it has joined").profile;
+            node.repair
+                .may_offer_to(peer, topic, &node.members, &node.cx)
+        })
+    };
+    assert!(offers_to_all(node, Topic::Members));
+    assert!(!offers_to_all(node, Topic::Events));
+
+    for peer in [12, 13] {
+        node.cx.now = node.cx.now + SECOND;
+        node.cx.on_round_trip(addr(peer), SECOND);
+    }
+    assert!(!offers_to_all(node, Topic::Members));
+}
