@@ -180,6 +180,7 @@ impl Node {
         for slot in self.detector.advance_census(&self.members, &mut self.cx) {
             self.suspect(Silent {
                 slot,
+                seq: None,
                 refused: false,
                 overdue_for: Duration::ZERO,
             });

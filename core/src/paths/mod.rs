@@ -20,6 +20,7 @@ mod send;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +41,10 @@ const PATHS_SINCE: Release = [0, 1, 5];
 
 /// How deeply legs can be nested. That is enough for a chain of four relays, and ends a loop of stale routes.
 const MAX_NESTING: u8 = 3;
+
+/// The shortest round of a search, unless there are detours. With fast probes, searches would otherwise fill a queue
+/// that has only delayed an ack.
+const SHORTEST_ROUND: Duration = Duration::from_millis(25);
 
 /// A way to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,6 +135,16 @@ impl Paths {
         } else {
             self.caution.head_start(cx)
         }
+    }
+
+    /// Returns how long a round of a search waits. While there are detours, all rounds begin within a probe timeout,
+    /// so a search can save a probe.
+    fn round_time(&self, round: u32, cx: &Cx) -> Duration {
+        let mut first = cx.params.probe_timeout / 20;
+        if !self.has_detours() {
+            first = first.max(SHORTEST_ROUND);
+        }
+        first * (1 << round)
     }
 
     /// Returns the lasting detours to live members, sorted by name.

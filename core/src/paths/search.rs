@@ -34,8 +34,8 @@ const MAX_SEARCHES: usize = 128;
 /// The relays that one search tries, including those from hints.
 const MAX_TRIED: usize = 32;
 
-/// The relays that a round tries even if probes have fewer helpers. It would take minutes to find a rare one.
-const MIN_RELAYS_PER_ROUND: usize = 3;
+/// The relays that a round tries. Fewer would take minutes to find a rare one, and more could fill a thin link.
+const RELAYS_PER_ROUND: usize = 3;
 
 /// The slots that a round examines for random relays. Most members may be suspects.
 const MAX_DRAWS: usize = 64;
@@ -146,7 +146,7 @@ impl Paths {
             return;
         };
         let delay = if self.is_partitioned() {
-            round_time(0, cx)
+            self.round_time(0, cx)
         } else {
             cx.params.probe_timeout
         };
@@ -229,7 +229,7 @@ impl Paths {
         search.has_begun = true;
         if search.head_start > 0 {
             search.head_start -= 1;
-            search.due = cx.now + self.caution.round_trip(cx).max(round_time(0, cx));
+            search.due = cx.now + self.caution.round_trip(cx).max(self.round_time(0, cx));
             return;
         }
         cx.counters.path_searches += u64::from(search.round == 0);
@@ -248,7 +248,7 @@ impl Paths {
             self.try_relays(addr, search, members, cx);
         }
 
-        search.due = cx.now + round_time(search.round, cx) + cx.lag();
+        search.due = cx.now + self.round_time(search.round, cx) + cx.lag();
         search.round += 1;
         if search.round == search.rounds {
             // This wait admits slow responses, and is the backoff before the next search.
@@ -257,10 +257,10 @@ impl Paths {
     }
 
     fn try_relays(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
-        let mut count = match cx.params.indirect_checks {
-            0 => return,
-            helpers => MIN_RELAYS_PER_ROUND.max(helpers.into()),
-        };
+        if cx.params.indirect_checks == 0 {
+            return;
+        }
+        let mut count = RELAYS_PER_ROUND;
         if search.round + 2 >= ROUNDS && self.has_detours() {
             // The best relays get further tries, because a busy one drops datagrams. They must not displace the
             // random ones.
@@ -390,9 +390,4 @@ impl Paths {
 /// Returns `true` if only a suspect could be reached, or be a relay.
 fn suspects_all_peers(members: &Members) -> bool {
     members.table().count(State::Alive) <= 1
-}
-
-/// Returns how long a round waits. All rounds begin within a probe timeout, so a search can save a probe.
-fn round_time(round: u32, cx: &Cx) -> Duration {
-    cx.params.probe_timeout / 20 * (1 << round)
 }

@@ -369,6 +369,7 @@ impl Detector {
         }
         Some(Silent {
             slot: probe.slot,
+            seq: Some(probe.seq),
             refused,
             overdue_for: Duration::ZERO,
         })
@@ -581,6 +582,7 @@ mod tests {
             let failed = detector.end_probe(false, &members, &mut cx);
             let silent = Silent {
                 slot: 1,
+                seq: Some(seq),
                 refused: false,
                 overdue_for: Duration::ZERO,
             };

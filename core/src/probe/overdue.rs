@@ -85,6 +85,7 @@ impl Detector {
             if overdue.pings == PINGS {
                 return Some(Silent {
                     slot: overdue.slot,
+                    seq: Some(overdue.seq),
                     refused: false,
                     overdue_for: match overdue.acks {
                         0 => wait(members, cx),

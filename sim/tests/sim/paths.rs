@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serf_core::{Event, Side};
+use serf_sim::scenario::Trial;
 use serf_sim::{Cut, Failure, World};
 
 const NODES: usize = 1_000;
@@ -65,4 +66,21 @@ fn a_node_soon_knows_that_it_is_cut_off() -> Result<(), Failure> {
         assert_eq!([side(0), side(1)], [Side::CutOff, Side::Majority]);
     }
     Ok(())
+}
+
+#[test]
+fn the_searches_after_a_query_over_a_thin_link_seldom_fail_a_member() {
+    let scenario = "
+        lasts = '8s'
+        cluster = { nodes = 67, joined = true }
+        config = { profile = 'local', detection_time = '2s', indirect_checks = 5 }
+        expect.no_false_failure = true
+        fault = [
+            { at = '1s', for = '7s', link = { side = 'any 22', bytes_per_second = 125000 } },
+            { at = '3s', query = { nodes = 'any 1', payload = 240 } },
+        ]";
+    let trial = Trial::parse(scenario).unwrap();
+    // The link's queue can hold most of the tolerated pause, so a failure is not impossible.
+    let failing = Vec::from_iter((0..20).filter(|seed| !trial.run(*seed).held()));
+    assert!(failing.len() <= 1, "seeds {failing:?}");
 }

@@ -14,11 +14,16 @@ use crate::time::Instant;
 /// are a sample for the rest, so that a node's traffic does not grow with the size of an outage.
 pub(super) const MAX_PINGS: usize = 32;
 
+/// The latest failed probes whose ack is still recognised.
+const MAX_FAILED_PROBES: usize = 4;
+
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Pings {
     /// Oldest first.
     sent: VecDeque<SentPing>,
     last_ack: Option<Instant>,
+    /// The number and the target of each, oldest first.
+    failed_probes: VecDeque<(u32, Slot)>,
     /// The suspects that have recently refused a connection from this node, and when.
     pub(super) refusals: VecDeque<(Slot, Instant)>,
 }
@@ -56,6 +61,23 @@ impl Pings {
         self.last_ack = Some(cx.now);
         cx.counters.verification_acks += 1;
         Some(ping.suspect)
+    }
+
+    /// Remembers a probe that has led to a suspicion. Its ack may only be waiting in a queue.
+    pub(crate) fn on_failed_probe(&mut self, seq: u32, suspect: Slot) {
+        if self.failed_probes.len() == MAX_FAILED_PROBES {
+            self.failed_probes.pop_front();
+        }
+        self.failed_probes.push_back((seq, suspect));
+    }
+
+    /// Returns the target of a failed probe, for the first ack to it.
+    pub(super) fn take_failed_probe(&mut self, seq: u32) -> Option<Slot> {
+        let index = self
+            .failed_probes
+            .iter()
+            .position(|(sent, _)| *sent == seq)?;
+        self.failed_probes.remove(index).map(|(_, suspect)| suspect)
     }
 
     /// Whether a suspect has answered during the round that ends now, or during the one before,

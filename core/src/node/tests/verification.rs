@@ -1,6 +1,8 @@
 //! A node pings a suspect itself before it marks it as failed.
 
 use super::*;
+use crate::membership::Source;
+use crate::membership::accusations::Silent;
 use crate::message::{Accusation, Ack};
 use crate::wire::native::read_packet;
 
@@ -126,4 +128,31 @@ fn direct_refutations_are_rate_limited() {
         }
         assert_eq!(node.counters().corrections, total);
     }
+}
+
+#[test]
+fn a_late_ack_to_the_failed_probe_restarts_the_suspicion_once() {
+    let seconds_until_failure = |acked: u32| {
+        let mut cluster = Cluster::joined(2, Config::lan());
+        let node = &mut cluster.nodes[0];
+        let silent = Silent {
+            slot: 1,
+            seq: Some(1 << 20),
+            refused: false,
+            overdue_for: Duration::ZERO,
+        };
+        let change = node.members.on_failed_probe(silent, &mut node.cx);
+        node.changed(change, Source::Local);
+        let ack = packet(&Message::Ack(Ack {
+            seq: acked,
+            payload: &[],
+        }));
+        (1..20).find(|_| {
+            run(node, 1, false);
+            node.handle_datagram(addr(1), &ack, node.cx.now);
+            node.alive_count() == 1
+        })
+    };
+    assert_eq!(seconds_until_failure(1 << 21), Some(4));
+    assert_eq!(seconds_until_failure(1 << 20), Some(5));
 }
