@@ -7,7 +7,9 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::Cx;
 use crate::time::Instant;
 
 /// Probe intervals between two warnings of one node, at least.
@@ -15,6 +17,9 @@ const REPEAT_PROBES: u32 = 3;
 
 /// Probe intervals within which a second node must confirm a warning. After that, the cluster needs new ones.
 const CONFIRMATION_PROBES: u32 = 6;
+
+/// The members that may warn at any one time, on average.
+const CANDIDATES: u64 = 128;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct LagWarnings {
@@ -46,9 +51,23 @@ impl LagWarnings {
         let earlier = self.latest.replace((sender, now));
         let confirms = earlier.is_some_and(|(other, at)| other != sender && now.since(at) < window);
         if confirms {
-            self.quiet_until = now + window;
+            self.quiet_until = self.quiet_until.max(now + window);
         }
         confirms
+    }
+}
+
+impl Cx {
+    /// Returns `true` if this node is among the members that may warn at present. All that warn before they hear of
+    /// each other cost a broadcast, so their number must not grow with the cluster.
+    pub(crate) fn may_warn_among(&self, members: usize) -> bool {
+        let draw = xxh3_64_with_seed(&self.now.as_nanos().to_le_bytes(), self.id());
+        draw % (members.max(1) as u64) < CANDIDATES
+    }
+
+    #[cfg(feature = "internal")]
+    pub(crate) const fn mute_lag_warnings(&mut self) {
+        self.lag_warnings.quiet_until = Instant::FAR_FUTURE;
     }
 }
 

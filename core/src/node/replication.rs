@@ -29,6 +29,7 @@ impl Node {
     pub(super) fn warn_of_lag(&mut self) {
         if self.cx.has_found_full_link()
             && self.uses_batches()
+            && self.cx.may_warn_among(self.members.table().live())
             && !self.detector.stalls.are_frequent(&self.cx)
             && let Some(lag) = self.cx.take_lag_warning()
         {
@@ -40,6 +41,13 @@ impl Node {
             };
             self.send_to_all(&warning);
         }
+    }
+
+    /// Stops this node from warning its cluster of a lag, for experiments that exaggerate a fault. A journal does not
+    /// record this call.
+    #[cfg(feature = "internal")]
+    pub const fn mute_lag_warnings(&mut self) {
+        self.cx.mute_lag_warnings();
     }
 
     /// `ack_to` is where the hop's ack goes, if the receipt for a direct message may travel with it.

@@ -139,3 +139,26 @@ fn a_load_above_the_capacity_of_a_link_slows_its_senders_and_fails_no_member() -
     assert_eq!(delivered, 12 * accepted);
     Ok(())
 }
+
+#[test]
+fn the_warnings_of_a_lasting_lag_cost_a_node_little_more_in_a_larger_cluster() {
+    let traffic = |nodes| {
+        // A round trip between the sites takes longer than the probe timeout.
+        let report = two_sites_with(&[
+            ("lasts", "12s"),
+            ("cluster.joined", "true"),
+            ("cluster.nodes", nodes),
+            ("config.detection_time", "2s"),
+            ("network.regions.nodes", "['50%', '50%']"),
+            (
+                "network.regions.distances",
+                "[['0s', '80ms'], ['80ms', '0s']]",
+            ),
+        ])
+        .run(0);
+        assert!(report.held(), "{report}");
+        report.bytes_per_node_per_second
+    };
+    let (small, large) = (traffic("400"), traffic("1200"));
+    assert!(large < 1.5 * small, "{small} and {large} B/s");
+}
