@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Measures the published figures, by running the commands that the manual prints above its tables.
 
-    tests/figures.py                       # everything: several hours and 10 GiB, on an idle machine
+    tests/figures.py                       # everything: about two hours and 10 GiB, on an idle machine
     tests/figures.py crash-detection       # one section; --list names them
     tests/figures.py --tiny --programs target/debug    # only shows that the commands work
 
 Each section gets a file in the output directory, with its commands, their output, the machine and the CPU time that
-other processes took meanwhile. A measurement on a busy machine fails. Needs Linux, user namespaces, iproute2, nftables,
-valgrind and HashiCorp's serf.
+other processes took meanwhile. A section that measures real time fails on a busy machine. Needs Linux, user namespaces,
+iproute2, nftables, valgrind and HashiCorp's serf.
 """
 
 import argparse
@@ -33,14 +33,34 @@ HOSTS = 'hosts={ bytes_per_second=12500000, per_input="100us", per_kilobyte="100
 # Other processes may use this share of one processor during a measurement.
 MAX_OTHER_LOAD = 0.15
 
+# These sections report only simulated results, or counts of bytes or instructions. They may share the machine.
+UNTIMED = {
+    "broadcast-under-load",
+    "healing-over-a-slow-link",
+    "a-flood",
+    "crash-detection",
+    "false-failures",
+    "beside-the-model-of-hashicorps-serf",
+    "traffic-in-a-mixed-cluster",
+    "healing-with-limited-hosts",
+    "estimates-of-false-failures",
+    "the-regression-gate",
+    "internals-the-core",
+    "internals-lifeguard",
+}
+
+# A flag in /proc/PID/stat. Kernel threads also carry the packets of the measurement.
+KERNEL_THREAD = 0x200000
+
 # What `--tiny` replaces in the commands, in this order.
 TINY = {
-    r"(tests/fidelity/run.py .*)": r"\1 --nodes=4 --scenarios idle --seeds=1",
+    r"(tests/fidelity/run.py .*) >": r"\1 --nodes=4 --scenarios idle --seeds=1 >",
     r"(benches/figures.py .*)": r"\1 --size 3 --minutes 0.02 --rounds 1 --packets 100",
     r"(benches/news.py .*)": r"\1 --size 3 --rounds 1 --rest 1 --events 5",
     r"(benches/mixed.py .*)": r"\1 --size 2 --mixes 1 --rates 3 --seconds 2",
     r'--nodes ([\d,]+|"\$\w+")': "--nodes 12",
     r"--seeds \d+(?=\s)": "--seeds 1",
+    r"--seeds 0\.\.\d+": "--seeds 0..1",
     r"--rates [\d,]+": "--rates 20",
     r"--effort [\d.]+": "--effort 0.05",
     r"--concurrent \S+ --stops \S+": "--concurrent 1 --stops 2048ms",
@@ -63,9 +83,20 @@ def sections() -> dict[str, str]:
 
 
 def other_cpu_seconds() -> float:
-    """Returns the machine's CPU time, without that of this script and of its children that have ended."""
-    user, nice, system = map(int, Path("/proc/stat").read_text().split()[1:4])
-    return (user + nice + system) / os.sysconf("SC_CLK_TCK") - sum(os.times()[:4])
+    """Returns the CPU time of all other programs, and of their children that have ended.
+
+    The machine's total would not do: agents that end with their namespace count for no parent.
+    """
+    ticks = 0
+    for file in Path("/proc").glob("[0-9]*/stat"):
+        try:
+            fields = file.read_text().rpartition(")")[2].split()
+        except (FileNotFoundError, ProcessLookupError):
+            continue
+        flags, times = int(fields[6]), fields[11:15]
+        if int(file.parent.name) != os.getpid() and not flags & KERNEL_THREAD:
+            ticks += sum(map(int, times))
+    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 def conditions(programs: Path) -> str:
@@ -103,7 +134,7 @@ def measure(name: str, commands: str, options: argparse.Namespace) -> bool:
         problem = None
         if status != 0:
             problem = f"FAILED with status {status}"
-        elif load > MAX_OTHER_LOAD and not options.tiny:
+        elif load > MAX_OTHER_LOAD and name not in UNTIMED and not options.tiny:
             problem = "FAILED, because the machine was busy"
         summary = f"{problem or 'ok'}; {seconds:.0f} s, while other processes took {load:.0%} of a processor"
         print(summary, file=log)
