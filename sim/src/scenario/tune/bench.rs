@@ -111,8 +111,8 @@ impl<'a> Bench<'a> {
         Ok(world)
     }
 
-    /// Returns a world for more pauses than the scenario has. So many can look like a full link, and warnings of
-    /// that would protect the suspects better than the real cluster does.
+    /// Returns a world for more pauses than the scenario has. Their late acks can trigger lag warnings, which would
+    /// give suspects longer timeouts than they have in the real cluster.
     pub(super) fn world_for_pauses(&mut self) -> Result<World, Failure> {
         let mut world = self.world()?;
         for node in world.hosts.iter_mut().filter_map(|host| host.running()) {
