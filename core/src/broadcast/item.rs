@@ -21,6 +21,8 @@ pub(crate) struct Item {
     /// The ring positions after its own that the peer has to cover, and the members known there.
     pub(super) span: u64,
     pub(super) members: u32,
+    /// Whether this node has taken that range back, and covers it itself.
+    pub(super) is_reclaimed: bool,
     /// The command that waits for this item.
     pub(super) command: Option<CommandId>,
     /// The topic, if this is a repair delta or a fragment of one.
@@ -43,6 +45,7 @@ impl Item {
             size,
             span: 0,
             members: 0,
+            is_reclaimed: false,
             command: None,
             delta: None,
             class: None,
@@ -60,22 +63,23 @@ impl Item {
         self.is_detour && !self.is_near && self.members < FEW_MEMBERS
     }
 
-    /// Removes the range that the peer at `position` has to cover from this item, and returns it.
+    /// Takes back the range that the peer at `position` has to cover, and returns it.
     pub(super) fn reclaim(&mut self, position: u64) -> Option<(Self, Sector)> {
-        if self.members == 0 {
+        if self.members == 0 || self.is_reclaimed {
             return None;
         }
         let sector = Sector {
             after: position,
             span: self.span,
         };
-        self.span = 0;
-        self.members = 0;
         let copy = Self {
+            span: 0,
+            members: 0,
             attempts: 0,
             is_detour: true,
             ..self.clone()
         };
+        self.is_reclaimed = true;
         Some((copy, sector))
     }
 }

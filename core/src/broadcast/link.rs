@@ -341,6 +341,10 @@ impl Link {
             self.queued_bytes += item.size;
             self.queue.push_front(item);
         }
+        // The members behind the peer were probably out of reach too, and it is closer to them.
+        for item in &mut self.queue {
+            item.is_reclaimed = false;
+        }
     }
 
     /// Returns the number of consecutive timeouts, if the latest has just happened.

@@ -348,9 +348,14 @@ fn schedule(link: &mut Link, cx: &mut Cx) {
 fn encode(items: &[Item]) -> Vec<u8> {
     let mut list = Vec::with_capacity(items.iter().map(|item| item.size).sum());
     for item in items {
+        let (span, members) = if item.is_reclaimed {
+            (0, 0)
+        } else {
+            (item.span, item.members)
+        };
         let item = HopItem {
-            span: item.span,
-            members: item.members,
+            span,
+            members,
             payload: &item.payload,
             class: item.class,
         };

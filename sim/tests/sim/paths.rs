@@ -42,6 +42,20 @@ fn wrong_guesses_at_the_edge_of_a_zone_do_not_delay_events() -> Result<(), Failu
 }
 
 #[test]
+fn a_query_at_the_onset_of_a_fault_reaches_more_members_than_its_sender_has_links() {
+    let scenario = "
+        lasts = '9s'
+        cluster = { nodes = 1000, joined = true }
+        expect.answered_by_all_within = '5s'
+        fault = [
+            { at = '1s', for = '7s', partition = { side = '0..200', traffic = 'datagrams' } },
+            { at = '2s', query.nodes = 138 },
+        ]";
+    let report = Trial::parse(scenario).unwrap().run(0);
+    assert!(report.held(), "{report}");
+}
+
+#[test]
 fn all_direct_paths_return_after_a_repair() -> Result<(), Failure> {
     let nodes_with_detours = |world: &World| {
         let reports = (0..NODES).map(|node| world.node(node).unwrap().reachability());
