@@ -111,6 +111,7 @@ pub enum Input<'a> {
         /// The source address.
         from: SocketAddr,
         /// The datagram as received, before decryption.
+        #[serde(serialize_with = "crate::wire::native::field::bytes")]
         bytes: &'a [u8],
     },
     /// [`Node::handle_tick`](crate::Node::handle_tick).
@@ -123,7 +124,10 @@ pub enum Input<'a> {
     /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Opened`].
     Opened(u64),
     /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Data`], as received.
-    Data(u64, &'a [u8]),
+    Data(
+        u64,
+        #[serde(serialize_with = "crate::wire::native::field::bytes")] &'a [u8],
+    ),
     /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Finished`].
     Finished(u64),
     /// [`Node::handle_stream`](crate::Node::handle_stream) with [`StreamInput::Failed`].
