@@ -3,16 +3,27 @@
 //! The `serf` binary is one call of [`cli::run`]. The main use as a library is the [`rpc`] client,
 //! which talks to agents of this project and to HashiCorp's. With `serf agent` running on this host:
 //!
-//! ```no_run
+//! ```
 //! use serf_agent::rpc::Client;
 //! use serf_agent::rpc::client::ClientOptions;
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let client = Client::connect(&ClientOptions::new("127.0.0.1:7373")).await?;
+//! let options = ClientOptions::new("127.0.0.1:7373");
+//! # // The test has an agent of its own, on a free port.
+//! # let addr = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+//! # let args = ["agent", "-node=a", "-bind=127.0.0.1:0", "-rpc-addr", &addr].map(String::from);
+//! # let agent = std::thread::spawn(move || serf_agent::cli::run(&args));
+//! # while std::net::TcpStream::connect(&addr).is_err() {
+//! #     assert!(!agent.is_finished(), "the agent has not started");
+//! #     std::thread::sleep(std::time::Duration::from_millis(10));
+//! # }
+//! # let options = ClientOptions::new(&addr);
+//! let client = Client::connect(&options).await?;
 //! for member in client.members().await? {
 //!     println!("{} is {}", member.name, member.status);
 //! }
+//! # assert_eq!(client.members().await?[0].name, "a");
 //! # Ok(()) }
 //! ```
 //!
