@@ -1,9 +1,12 @@
 //! An agent that has just started reports neither less nor worse than its cluster knows.
 
+use std::fs;
+
 use serde_json::json;
 
 use crate::storage::{page, wait_for_page};
 use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, stderr, stdout};
+use crate::templates::follower;
 
 #[test]
 fn an_export_fails_until_the_agent_has_caught_up() {
@@ -79,5 +82,66 @@ fn a_dead_host_stays_a_target_across_a_restart_until_it_is_forced_to_leave() {
         assert!(page(&monitor, targets).contains("primary"));
         seed.run(Which::Ours, "force-leave", &["db"]);
         wait_for_page(&monitor, targets, "[]");
+    });
+}
+
+#[test]
+fn an_unjoined_agent_writes_nothing_and_an_isolated_one_keeps_its_backends() {
+    let scratch = Scratch::new("harmless");
+    let http = fresh_ip();
+    let http = format!("{http}:8080");
+    let list = scratch.write("list", "from before\n");
+    // It offers the service itself, but waits for the cluster that it is to join.
+    let seed = format!("-retry-join={}", fresh_ip());
+    let args = [&seed, "-tag", "svc:web=80", "-http-addr", &http];
+    let lb = follower(&scratch, &json!({}), &args);
+    lb.run(Which::Ours, "tags", &["-set", "x=1"]);
+    let tried = scratch.write("try.j2", "{{ node.tags.x }}");
+    eventually("the view of the change", || {
+        let output = stdout(&lb.run(Which::Ours, "render", &[&tried]));
+        (output == "1").then_some(()).ok_or(output)
+    });
+    assert_eq!(fs::read_to_string(&list).unwrap(), "from before\n");
+
+    let join = lb.ip.to_string();
+    let args = ["-profile=local", "-tag", "svc:web=8080", "-join", &join];
+    let mut all = ["a", "b", "c"].map(|name| Agent::start(Which::Ours, name, &args));
+    // The services outlive their agents.
+    let listen = |agent: &Agent| std::net::TcpListener::bind((agent.ip, 8080)).unwrap();
+    let _services = all.each_ref().map(listen);
+    let full = || fs::read_to_string(&list).unwrap().lines().count() == 4;
+    eventually("all services", || {
+        full().then_some(()).ok_or("not yet".to_owned())
+    });
+    for agent in &mut all {
+        agent.process.kill();
+    }
+    lb.wait_for_members(&[
+        ("a", "failed"),
+        ("b", "failed"),
+        ("c", "failed"),
+        ("lb", "alive"),
+    ]);
+    lb.process
+        .wait_for("of 3 other members failed or fell silent at once");
+    eventually("all services again", || {
+        full().then_some(()).ok_or("not yet".to_owned())
+    });
+    let health = eventually("the health", || {
+        let mut stream = std::net::TcpStream::connect(&http).map_err(|e| e.to_string())?;
+        std::io::Write::write_all(&mut stream, b"GET /healthz HTTP/1.0\r\n\r\n").unwrap();
+        std::io::read_to_string(stream).map_err(|e| e.to_string())
+    });
+    assert!(
+        health.contains("503") && health.contains("doubt: "),
+        "{health}"
+    );
+    // An operator knows better.
+    for name in ["a", "b", "c"] {
+        lb.run(Which::Ours, "force-leave", &[name]);
+    }
+    eventually("what is left", || {
+        let list = fs::read_to_string(&list).unwrap();
+        (list.lines().count() == 1).then_some(()).ok_or(list)
     });
 }

@@ -36,3 +36,7 @@ mod scenarios;
 mod states;
 mod streams;
 mod verdicts;
+
+/// Simulations are faster with the allocator that `serf-sim` uses.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -93,7 +93,8 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
 
 #[test]
 fn random_scenarios_pass() {
-    for seed in 0..40 {
+    // `.ci/run explore` runs the seeds before these.
+    for seed in 24..40 {
         let report = Trial::draw(seed, None).run(seed);
         assert!(report.held(), "{report}");
     }

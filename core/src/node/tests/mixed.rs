@@ -341,7 +341,12 @@ fn s_35_a_broadcast_arrives_whole_or_is_refused_with_its_size() {
             let payload = vec![round as u8; size];
             cluster.events.clear();
             let said = cluster.nodes[from].user_event("size", &payload, false, now);
-            cluster.run(3 * SECOND);
+            // A late duplicate would show in one of the next rounds.
+            while cluster.now < now + 3 * SECOND
+                && (0..4).any(|at| cluster.events_at(at).is_empty())
+            {
+                cluster.run(SECOND / 5);
+            }
             match said {
                 Ok(_) => {
                     largest = largest.max(size);
