@@ -87,8 +87,11 @@ pub(crate) enum Content {
         items: Vec<u8>,
         acks: Vec<PendingAck>,
     },
-    /// Items to send as plain gossip messages, followed by a ping.
-    Legacy { target: Name, items: Vec<Item> },
+    /// Items to send as plain gossip messages, followed by a ping if there is a `target`.
+    Legacy {
+        target: Option<Name>,
+        items: Vec<Item>,
+    },
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -204,8 +207,21 @@ impl Links {
             let legacy = link.peer.legacy.clone();
             let items = link.transmit(seq, room, cx);
             let content = match legacy {
+                // The ping would not fit, and without an ack the link would stall.
+                Some(target) if items.iter().any(|item| item.size > room) => {
+                    cx.push(Output::Ping {
+                        seq,
+                        target,
+                        to,
+                        suspected: None,
+                    });
+                    Content::Legacy {
+                        target: None,
+                        items: items.to_vec(),
+                    }
+                }
                 Some(target) => Content::Legacy {
-                    target,
+                    target: Some(target),
                     items: items.to_vec(),
                 },
                 None => Content::Hop {

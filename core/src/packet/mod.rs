@@ -246,16 +246,16 @@ impl Packer<'_> {
             }
             Content::Legacy { target, items } => {
                 let name = self.cx.name.clone();
-                let ping = Ping {
+                let ping = target.as_ref().map(|target| Ping {
                     seq,
                     target: target.into(),
                     source: self.cx.addr,
                     source_name: (&name).into(),
-                };
+                });
                 let messages = items
                     .iter()
                     .map(|it| native::read_message(&it.payload).ok());
-                let messages: Vec<_> = messages.chain([Some(Message::Ping(ping))]).collect();
+                let messages: Vec<_> = messages.chain([ping.map(Message::Ping)]).collect();
                 // Nothing is piggybacked, and unlike a lone packet it keeps to the packet budget.
                 self.filled_packet(
                     Dest {

@@ -116,3 +116,29 @@ fn a_burst_of_large_events_arrives_complete() {
     cluster.run(5 * SECOND);
     assert!((0..5).all(|n| cluster.had(n) == 100));
 }
+
+#[test]
+fn a_legacy_member_acknowledges_an_event_that_leaves_no_room_for_a_ping() {
+    let mut cluster = Cluster::new(3, config(Wires::Auto));
+    cluster.nodes[2] = node(2, config(Wires::Memberlist), 7, cluster.now);
+    let now = cluster.now;
+    for joiner in &mut cluster.nodes[1..] {
+        joiner.join(&[addr(0)], now).expect("a join");
+    }
+    cluster.run(10 * SECOND);
+    for size in (1_200..1_400).step_by(10) {
+        cluster.events.clear();
+        let now = cluster.now;
+        cluster.nodes[0]
+            .user_event("full", &vec![0; size], false, now)
+            .expect("the event is accepted");
+        cluster.run(SECOND / 2);
+
+        let mut events = cluster.events.iter();
+        let has_arrived = events.any(|event| matches!(event, (2, Event::User(_))));
+        assert!(has_arrived, "{size} bytes");
+        for gateway in &cluster.nodes[..2] {
+            assert_eq!(gateway.counters().link_retransmits, 0, "{size} bytes");
+        }
+    }
+}
