@@ -26,7 +26,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       # With CI=true, a test fails if it lacks a program such as HashiCorp's agent.
-      - run: CI=false cargo test --workspace --locked --no-fail-fast -- --test-threads 6
+      - run: CI=false cargo test --workspace --locked --no-fail-fast -- --test-threads 8
 
   windows:
     runs-on: windows-latest

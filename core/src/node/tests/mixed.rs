@@ -321,6 +321,8 @@ fn s_35_a_broadcast_arrives_whole_or_is_refused_with_its_size() {
             let config = Config {
                 user_event_size_limit: 9_216,
                 query_size_limit: 9_216,
+                // Each large event causes push/pulls, which carry this many earlier ones.
+                event_buffer: 16,
                 ..config(wires)
             };
             let node = node(n, config, 7, cluster.now);
