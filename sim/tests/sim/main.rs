@@ -36,7 +36,3 @@ mod scenarios;
 mod states;
 mod streams;
 mod verdicts;
-
-/// Simulations are faster with the allocator that `serf-sim` uses.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
