@@ -52,8 +52,9 @@ def check(name: str, files: dict[str, str], crates: dict[str, str]) -> None:
     # The same versions and profile let cargo reuse what it has already checked.
     shutil.copy(TARGET.parent / "Cargo.lock", folder)
     environment = os.environ | {"CARGO_PROFILE_DEV_DEBUG": "false", "CARGO_TARGET_DIR": str(TARGET)}
+    command = ["cargo", "check", "-q", "--all-targets", "--config", 'profile.dev.package."*".debug-assertions=false']
     for flags in [[], ["--all-features"]] if "[features]" in manifest else [[]]:
-        if subprocess.call(["cargo", "check", "-q", "--all-targets", *flags], cwd=folder, env=environment):
+        if subprocess.call([*command, *flags], cwd=folder, env=environment):
             sys.exit(f"error: the programs in {folder} do not compile")
 
 
