@@ -2,7 +2,7 @@
 //!
 //! With all members ordered by the hash of their names, a node is the gateway of the legacy members
 //! that follow it, and the backup for those of the next gateway. It sends them ordinary gossip
-//! messages over a link, with a ping in each packet to get an ack. Where legacy members are too many
+//! messages over a link, with a ping for each packet to get an ack. Where legacy members are too many
 //! for their gateways, their own gossip reaches the rest.
 
 use alloc::sync::Arc;
