@@ -72,7 +72,7 @@ spec:
         - { name: key, secret: { secretName: serf } }
       containers:
         - name: serf
-          image: serf:0.1.5
+          image: serf:0.1.6
           args: [agent, -retry-join=serf-gossip, -retry-interval=5s, -log-format=json]
           env:
             - name: NAMESPACE

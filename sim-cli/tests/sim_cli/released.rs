@@ -7,6 +7,7 @@ use crate::support::{serf_sim, text};
 
 const VERSION_0_1_3: &str = "f966fa3";
 const VERSION_0_1_4: &str = "3cefc55";
+const VERSION_0_1_5: &str = "3e7a644";
 
 /// Runs a command in the directory of the files that a release wrote.
 fn beside_the_files(release: &str, command: &str) -> Output {
@@ -26,16 +27,20 @@ fn the_version_begins_with_the_release_number() {
 
 #[test]
 fn a_released_result_keeps_its_values() {
-    for release in [VERSION_0_1_3, VERSION_0_1_4] {
+    for (release, bytes, stalled) in [
+        (VERSION_0_1_3, "139.8", "193"),
+        (VERSION_0_1_4, "139.8", "193"),
+        (VERSION_0_1_5, "140.8", "138"),
+    ] {
         let output = beside_the_files(release, "compare run.json run.json");
         assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
         let table = text(&output.stdout);
         for (statistic, value) in [
-            ("bytes per node and second", "139.8"),
+            ("bytes per node and second", bytes),
             ("converged after", "8.060"),
             ("crash noticed first after", "8.056"),
             ("typical detection time", "8.059"),
-            ("stalled_segments", "193"),
+            ("stalled_segments", stalled),
         ] {
             let is_its_row = |row: &str| row.starts_with(statistic) && row.contains(value);
             assert!(table.lines().any(is_its_row), "{statistic}: {table}");
@@ -45,7 +50,7 @@ fn a_released_result_keeps_its_values() {
 
 #[test]
 fn a_released_baseline_catches_slower_detection() {
-    for release in [VERSION_0_1_3, VERSION_0_1_4] {
+    for release in [VERSION_0_1_3, VERSION_0_1_4, VERSION_0_1_5] {
         let output = beside_the_files(
             release,
             "explore scenario.toml --seeds 0..20 --set config.suspicion_mult=10 --baseline baseline.json",
@@ -57,9 +62,11 @@ fn a_released_baseline_catches_slower_detection() {
 }
 
 #[test]
-fn a_cluster_that_0_1_4_exported_runs_with_its_tags() {
-    let output = beside_the_files(VERSION_0_1_4, "run exported.toml --fault lost-zone:zone=b");
-    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-    let summary = text(&output.stdout);
-    assert!(summary.contains("2 nodes"), "{summary}");
+fn a_cluster_that_a_release_exported_runs_with_its_tags() {
+    for release in [VERSION_0_1_4, VERSION_0_1_5] {
+        let output = beside_the_files(release, "run exported.toml --fault lost-zone:zone=b");
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+        let summary = text(&output.stdout);
+        assert!(summary.contains("2 nodes"), "{summary}");
+    }
 }
