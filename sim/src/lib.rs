@@ -56,20 +56,7 @@
 //! Each node has one wake-up in the queue. Every input and action feeds a rolling [`TraceHash`], so
 //! equal hashes mean equal runs.
 //!
-//! A module imports only from those above it in this table.
-//!
-//! | Module | Owns |
-//! |---|---|
-//! | `rng` | the random streams that derive from the seed |
-//! | `network` | links, partitions, regions, queues and the model of TCP |
-//! | `engine` | virtual time, the event queue and the trace |
-//! | `hosts` | each node's process, clock, disk and sockets; addresses and names |
-//! | `world` | the public interface and the main loop, which connect those three |
-//! | [`chronicle`] | the data of reports |
-//! | [`check`] | the invariants |
-//! | `builder` | a new world, with the standard checks |
-//! | [`scenario`] | runs that are described in TOML or drawn at random |
-//! | `analysis` | [`lifeguard`], [`postmortem`] and [`replay`] |
+//! The repository's `ARCHITECTURE.md` lists the modules, and what each may import.
 
 #![forbid(unsafe_code)]
 

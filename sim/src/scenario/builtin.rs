@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use super::{Scenario, Trial};
+use crate::scenario::released::{Scenario, Trial};
 
 /// A built-in scenario.
 #[derive(Debug, Clone, Copy)]

@@ -44,130 +44,54 @@
     )
 )]
 
-mod admission;
+mod bench;
 mod builtin;
-mod checks;
-mod cluster;
-mod coverage;
-mod deployment;
-mod detection;
 mod draw;
-mod effect;
-mod endure;
-mod evidence;
-mod expect;
-mod explain;
-mod fault;
-mod fresh_work;
-mod group;
-mod hardware;
-mod heal;
-#[cfg(feature = "internal")]
-mod healing;
-mod impact;
+mod format;
 mod judge;
-mod keys;
-mod lasting;
 mod live;
-mod load;
-mod marked;
-mod mistakes;
 #[cfg(feature = "internal")]
 pub mod model;
-#[cfg(not(feature = "internal"))]
-pub(crate) mod model;
-mod naming;
-mod network;
-mod nodes;
-mod obligations;
-mod overrides;
-mod payload;
-mod plan;
-mod preset;
-mod query;
-mod reach;
-mod recorder;
-mod recurrence;
 mod released;
 mod report;
-mod required;
-mod roster;
 mod run;
-mod selector;
-#[cfg(feature = "internal")]
-mod service_faults;
-mod settings;
-mod setup;
-mod shape;
 mod shrink;
-mod size;
-#[cfg_attr(not(feature = "internal"), allow(dead_code, unreachable_pub))]
-mod statistics;
-mod times;
 #[doc(hidden)]
 pub mod tune;
-mod value;
-mod variant;
-mod wording;
-mod work;
-mod workload;
 
-use std::fmt;
-
+#[cfg(feature = "internal")]
+pub use bench::healing::{Backlog, Healing};
+pub use bench::load::{Load, LoadResult, Missed};
 pub use builtin::{Builtin, builtins};
-pub use expect::Standard;
 #[doc(hidden)]
-pub use fault::Affected as Whom;
-pub use fault::{
+pub use format::fault::Affected as Whom;
+pub use format::fault::{
     Affected, Back, Crash, Drift, Flap, ForceLeave, GiveKeys, Join, Links, Namesake, Narrow,
     Partition, Poison, Restart, ReuseAddress, RotateKey, Slander, Slow, Stutter, Traffic,
 };
-pub use group::{Group, Speaks};
-#[cfg(feature = "internal")]
-pub use healing::{Backlog, Healing};
+pub use format::invalid::Invalid;
+pub use format::tables::expect::Standard;
+pub use format::tables::group::{Group, Speaks};
+pub use format::tables::network::BurstLoss;
+pub use format::tables::settings::Profile;
+pub use format::values::nodes::{End, Node, Nodes, Part};
+pub use format::values::times::Times;
+pub use format::values::units::{Share, Span};
+pub use format::work::query::Query;
+pub use format::work::{Churn, Event};
+pub use judge::required::Required;
 pub use live::{Frame, Live};
-pub use load::{Load, LoadResult, Missed};
-pub use network::BurstLoss;
-pub use nodes::{End, Node, Nodes, Part};
-pub use query::Query;
-pub use recorder::Recorder;
 #[expect(deprecated)]
 pub use released::shrink;
 pub use released::{
     Cluster, Distances, Expect, Fault, HostFault, Network, Scenario, Settings, Shrunk, Trial, Work,
     Workload,
 };
-pub use report::{Report, TAIL, Wrong, quantile};
-pub use required::Required;
-pub use run::Progress;
-pub use settings::Profile;
+pub use report::recorder::Recorder;
 #[cfg(feature = "internal")]
-pub use statistics::Judging;
-pub use times::Times;
-pub use value::{Share, Span};
-pub use work::{Churn, Event};
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
-}
-
-/// A scenario error, naming the key, its value and what was expected.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Invalid(String);
-
-impl fmt::Display for Invalid {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.0.trim_end())
-    }
-}
-
-impl std::error::Error for Invalid {}
-
-impl Invalid {
-    fn new(key: &str, value: impl fmt::Display, accepted: &str) -> Self {
-        Self(format!("{key} is {value}, expected {accepted}"))
-    }
-}
+pub use report::statistics::Judging;
+pub use report::{Report, TAIL, Wrong, quantile};
+pub use run::clock::Progress;
 
 #[cfg(test)]
 mod tests;

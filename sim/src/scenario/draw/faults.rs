@@ -1,11 +1,13 @@
 //! The faults of a random scenario.
 
 use super::{Draw, add, fault_at};
-use crate::scenario::fault::{
-    Affected, Back, Crash, Drift, Fault, ForceLeave, Narrow, Partition, Slow, Stutter, Traffic,
+use crate::scenario::format::fault::{
+    Affected, Back, Crash, Drift, Fault, Flap, ForceLeave, Links, Narrow, Partition, Poison,
+    ReuseAddress, Slander, Slow, Stutter, Traffic,
 };
-use crate::scenario::model::Model;
-use crate::scenario::{Flap, Links, Node, Nodes, Poison, ReuseAddress, Share, Slander};
+use crate::scenario::format::model::Model;
+use crate::scenario::format::values::nodes::{Node, Nodes};
+use crate::scenario::format::values::units::Share;
 
 /// Kinds of faults that can be drawn.
 pub(super) const KINDS: u64 = 17;

@@ -5,10 +5,12 @@ use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Draw, add, fault_at, faults, seconds};
-use crate::scenario::fault::{Affected, Back, Crash, Partition, Traffic};
-use crate::scenario::model::Model;
-use crate::scenario::variant::Variant;
-use crate::scenario::{Nodes, Profile, Span};
+use crate::scenario::format::fault::{Affected, Back, Crash, Partition, Traffic};
+use crate::scenario::format::model::Model;
+use crate::scenario::format::tables::settings::Profile;
+use crate::scenario::format::tables::variant::Variant;
+use crate::scenario::format::values::nodes::Nodes;
+use crate::scenario::format::values::units::Span;
 
 /// Clusters with more nodes than this use batches.
 const SMALL_CLUSTER: usize = 32;

@@ -3,10 +3,16 @@
 use std::time::Duration;
 
 use super::{Draw, add, has_checksums, repeated};
-use crate::scenario::model::{Model, Work};
-use crate::scenario::shape::Shape;
-use crate::scenario::workload::{Message, Writes};
-use crate::scenario::{Affected, Event, Nodes, Profile, Query, Span, effect};
+use crate::scenario::format::fault::Affected;
+use crate::scenario::format::model::Model;
+use crate::scenario::format::tables::settings::Profile;
+use crate::scenario::format::tables::shape::Shape;
+use crate::scenario::format::validate::effect;
+use crate::scenario::format::values::nodes::Nodes;
+use crate::scenario::format::values::units::Span;
+use crate::scenario::format::work::query::Query;
+use crate::scenario::format::work::workload::{Message, Writes};
+use crate::scenario::format::work::{Event, Work};
 
 /// Operations times nodes in one stream of work. This keeps large clusters quick to simulate.
 const DELIVERY_BUDGET: usize = 6_000;

@@ -5,12 +5,16 @@ use std::time::Duration;
 
 use super::{Draw, add, fault_at, repeated, seconds};
 use crate::check::settling_time;
-use crate::scenario::admission::Rule;
-use crate::scenario::deployment::Deployment;
-use crate::scenario::fault::{Fault, WallClock};
-use crate::scenario::model::{Model, Work};
-use crate::scenario::run::TAIL;
-use crate::scenario::{Affected, Back, Crash, Event, Join, Links, Nodes, Part, Restart, Span};
+use crate::scenario::format::fault::{
+    Affected, Back, Crash, Fault, Join, Links, Restart, WallClock,
+};
+use crate::scenario::format::model::Model;
+use crate::scenario::format::tables::admission::Rule;
+use crate::scenario::format::tables::deployment::Deployment;
+use crate::scenario::format::values::nodes::{Nodes, Part};
+use crate::scenario::format::values::units::Span;
+use crate::scenario::format::work::{Event, Work};
+use crate::scenario::run::phases::TAIL;
 
 /// The most faults in a large cluster, where each costs time quadratic in its size.
 const LARGE_CLUSTER_FAULTS: usize = 3;

@@ -1,8 +1,12 @@
 //! Switches fallbacks off and shrinks limits, so that a broken path cannot hide behind another.
 
 use super::{Draw, add, repeated, seconds};
-use crate::scenario::model::{Model, Network, Settings};
-use crate::scenario::{Event, Nodes, Share, Span};
+use crate::scenario::format::model::Model;
+use crate::scenario::format::tables::network::Network;
+use crate::scenario::format::tables::settings::Settings;
+use crate::scenario::format::values::nodes::Nodes;
+use crate::scenario::format::values::units::{Share, Span};
+use crate::scenario::format::work::Event;
 
 impl Draw {
     pub(super) fn reduce_redundancy(mut self, scenario: &mut Model) {

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use super::{Draw, fault_at};
-use crate::scenario::model::{Fault, Model, Network, WallClock};
-use crate::scenario::{
-    Affected, Back, Crash, Drift, Join, Links, Nodes, Part, Partition, Restart, Share, Span,
-    Traffic,
+use crate::scenario::format::fault::{
+    Affected, Back, Crash, Drift, Fault, Join, Links, Partition, Restart, Traffic, WallClock,
 };
+use crate::scenario::format::model::Model;
+use crate::scenario::format::tables::network::Network;
+use crate::scenario::format::values::nodes::{Nodes, Part};
+use crate::scenario::format::values::units::{Share, Span};
 
 /// The time without faults that follows them.
 const SETTLE: Duration = Duration::from_secs(60);

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use super::{Draw, add, fault_at, repeated, seconds};
-use crate::scenario::fault::{Affected, Fault, Join};
-use crate::scenario::model::Model;
-use crate::scenario::work::{Churn, Event, Work};
-use crate::scenario::{Namesake, Nodes, Query, RotateKey, Share, Span};
+use super::{Draw, NEW_KEY, OLD_KEY, add, fault_at, repeated, seconds};
+use crate::scenario::format::fault::{Affected, Fault, Join, Namesake, RotateKey};
+use crate::scenario::format::model::Model;
+use crate::scenario::format::values::nodes::Nodes;
+use crate::scenario::format::values::units::{Share, Span};
+use crate::scenario::format::work::query::Query;
+use crate::scenario::format::work::{Churn, Event, Work};
 
 impl Draw {
     pub(super) fn work(&mut self) -> Vec<Work> {
@@ -113,9 +115,9 @@ impl Draw {
         [0, 1, 2].map(|step| Fault {
             rotate: Some(RotateKey {
                 by,
-                install: (step == 0).then(|| super::NEW_KEY.to_owned()),
-                use_key: (step == 1).then(|| super::NEW_KEY.to_owned()),
-                remove: (step == 2).then(|| super::OLD_KEY.to_owned()),
+                install: (step == 0).then(|| NEW_KEY.to_owned()),
+                use_key: (step == 1).then(|| NEW_KEY.to_owned()),
+                remove: (step == 2).then(|| OLD_KEY.to_owned()),
             }),
             ..fault_at(Span(at + Duration::from_secs(10 * step)))
         })

@@ -6,11 +6,14 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::Network;
 use super::subset::{Subset, subset};
-use crate::scenario::{
-    Affected, Churn, Crash, Drift, Event, ForceLeave, GiveKeys, Join, Links, Namesake, Narrow,
-    Partition, Poison, Query, Restart, ReuseAddress, RotateKey, Slander, Slow, Span, Stutter,
-    is_default, model,
+use crate::scenario::format::fault::{
+    Affected, Crash, Drift, ForceLeave, GiveKeys, Join, Links, Namesake, Narrow, Partition, Poison,
+    Restart, ReuseAddress, RotateKey, Slander, Slow, Stutter,
 };
+use crate::scenario::format::values::units::Span;
+use crate::scenario::format::work::query::Query;
+use crate::scenario::format::work::{Churn, Event};
+use crate::scenario::format::{fault, is_default, work};
 
 /// A scheduled fault. Exactly one kind must be set.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -100,7 +103,7 @@ pub struct Fault {
 }
 
 subset! {
-    Fault => model::Fault;
+    Fault => fault::Fault;
     same: at, lasts, crash, power_off, pause, block, stutter, slow, drift, narrow, translate,
         partition, relocate, rename, leave, join, force_leave, query, keys, rotate, namesake,
         reuse_address, poison, slander, restart, link;
@@ -145,7 +148,7 @@ impl Fault {
 pub struct HostFault {
     /// The start and duration, and the kind if [`Fault`] has a field for it.
     pub schedule: Fault,
-    entry: model::Fault,
+    entry: fault::Fault,
 }
 
 impl HostFault {
@@ -163,14 +166,14 @@ impl HostFault {
     }
 
     /// Wraps an entry of the model, unless a [`Fault`] can hold it.
-    pub(super) fn of(entry: &model::Fault) -> Option<Self> {
+    pub(super) fn of(entry: &fault::Fault) -> Option<Self> {
         Fault::exactly(entry).is_none().then(|| Self {
             schedule: Fault::part_of(entry),
             entry: entry.clone(),
         })
     }
 
-    pub(super) fn whole(&self) -> model::Fault {
+    pub(super) fn whole(&self) -> fault::Fault {
         let mut whole = self.entry.clone();
         self.schedule.write_to(&mut whole);
         whole
@@ -222,7 +225,7 @@ pub struct Work {
 }
 
 subset! {
-    Work => model::Work;
+    Work => work::Work;
     same: from, until, every, event, tags, query, join, leave, churn;
 }
 
@@ -246,7 +249,7 @@ impl Work {
 pub struct Workload {
     /// The schedule, and the kind of work if [`Work`] has a field for it.
     pub work: Work,
-    entry: model::Work,
+    entry: work::Work,
 }
 
 impl Workload {
@@ -257,14 +260,14 @@ impl Workload {
     }
 
     /// Wraps an entry of the model, unless a [`Work`] can hold it.
-    pub(super) fn of(entry: &model::Work) -> Option<Self> {
+    pub(super) fn of(entry: &work::Work) -> Option<Self> {
         Work::exactly(entry).is_none().then(|| Self {
             work: Work::part_of(entry),
             entry: entry.clone(),
         })
     }
 
-    pub(super) fn whole(&self) -> model::Work {
+    pub(super) fn whole(&self) -> work::Work {
         let mut whole = self.entry.clone();
         self.work.write_to(&mut whole);
         whole

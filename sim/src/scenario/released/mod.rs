@@ -1,4 +1,4 @@
-//! The public types of a scenario, which convert to and from the [`Model`](super::model::Model).
+//! The public types of a scenario, which convert to and from the [`Model`](crate::scenario::format::model::Model).
 //!
 //! Most of them are exhaustive structs, so they cannot gain a field, and each holds a subset of the keys
 //! of its table. They have no logic of their own. [`Trial`] keeps the remaining keys.

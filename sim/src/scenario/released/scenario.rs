@@ -6,12 +6,17 @@ use super::subset::{Subset, subset};
 use super::{Cluster, Expect, Fault, Network, Settings, Work};
 use crate::World;
 use crate::check::Check;
-use crate::scenario::model::Model;
-use crate::scenario::{Group, Invalid, Progress, Report, Span, is_default};
+use crate::scenario::format::invalid::Invalid;
+use crate::scenario::format::is_default;
+use crate::scenario::format::model::Model;
+use crate::scenario::format::tables::group::Group;
+use crate::scenario::format::values::units::Span;
+use crate::scenario::report::Report;
+use crate::scenario::run::clock::Progress;
 
 /// A cluster with its network, faults, workload and expectations.
 ///
-/// It has fields for only some keys of a scenario file. A [`Trial`](super::Trial) holds all of them.
+/// It has fields for only some keys of a scenario file. A [`Trial`](crate::scenario::Trial) holds all of them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
@@ -52,7 +57,7 @@ subset! {
 }
 
 impl Scenario {
-    /// Parses a scenario. Prefer [`Trial::parse`](super::Trial::parse), which supports every key.
+    /// Parses a scenario. Prefer [`Trial::parse`](crate::scenario::Trial::parse), which supports every key.
     ///
     /// # Errors
     /// Fails on invalid keys or values, on entries that could never have an effect, and on keys that
@@ -80,7 +85,7 @@ impl Scenario {
     ///
     /// It favours extremes and omits most kinds of faults, which finds more bugs than uniform
     /// noise. All faults end, followed by the settling time. It has no heal step, so node 0 stays
-    /// up and keys are not rotated. [`Trial::draw`](super::Trial::draw) lifts both limits.
+    /// up and keys are not rotated. [`Trial::draw`](crate::scenario::Trial::draw) lifts both limits.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
         Self::part_of(&Model::draw_unattended(seed, None))

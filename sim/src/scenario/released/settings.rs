@@ -4,7 +4,11 @@ use serde::{Deserialize, Serialize};
 use serf_core::{Config, Params};
 
 use super::subset::{Subset, subset};
-use crate::scenario::{Invalid, Profile, Span, is_default, model};
+use crate::scenario::format::invalid::Invalid;
+use crate::scenario::format::is_default;
+use crate::scenario::format::tables::settings;
+use crate::scenario::format::tables::settings::Profile;
+use crate::scenario::format::values::units::Span;
 
 /// Defines [`Settings`], whose fields are named after those of [`Config`].
 macro_rules! settings {
@@ -47,7 +51,7 @@ macro_rules! settings {
         }
 
         subset! {
-            Settings => model::Settings;
+            Settings => settings::Settings;
             same: profile, $($time,)* $($number,)* lifeguard_probe, lifeguard_suspicion, lifeguard_buddy;
         }
     };

@@ -3,7 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::subset::{Subset, subset};
-use crate::scenario::{BurstLoss, Part, Share, Span, Standard, Times, is_default, model};
+use crate::scenario::format::is_default;
+use crate::scenario::format::tables::expect::Standard;
+use crate::scenario::format::tables::network::BurstLoss;
+use crate::scenario::format::tables::{cluster, expect, network};
+use crate::scenario::format::values::nodes::Part;
+use crate::scenario::format::values::times::Times;
+use crate::scenario::format::values::units::{Share, Span};
 
 /// The nodes of a scenario.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,16 +34,16 @@ pub struct Cluster {
 }
 
 subset! {
-    Cluster => model::Cluster;
+    Cluster => cluster::Cluster;
     same: nodes, late, cold, joined, keys;
 }
 
 impl Cluster {
     /// The maximum number of nodes.
-    pub const MOST: usize = model::Cluster::MOST;
+    pub const MOST: usize = cluster::Cluster::MOST;
 
     /// The largest cluster whose joins are simulated by default. A few thousand joins take minutes.
-    pub const MOST_JOINING: usize = model::Cluster::MOST_JOINING;
+    pub const MOST_JOINING: usize = cluster::Cluster::MOST_JOINING;
 
     /// Returns `true` if the nodes start as a converged cluster.
     #[must_use]
@@ -61,7 +67,7 @@ pub struct Distances {
 }
 
 subset! {
-    Distances => model::Distances;
+    Distances => network::Distances;
     same: nodes, distances, jitter;
 }
 
@@ -111,7 +117,7 @@ pub struct Network {
 }
 
 subset! {
-    Network => model::Network;
+    Network => network::Network;
     same: latency, loss, burst, duplicate, reorder, reorder_by, flip, truncate, replay, sever, mtu,
         stream_chunk;
     nested: regions;
@@ -163,7 +169,7 @@ pub struct Expect {
 }
 
 subset! {
-    Expect => model::Expect;
+    Expect => expect::Expect;
     same: converged_within, no_false_failure, delivered_to_all_within, caught_up_within,
         answered_by_all_within, keys_done_by_all, down_at_end, detected_within,
         bytes_per_node_per_second, bytes_per_member_per_second, unchecked;

@@ -9,8 +9,12 @@ use super::subset::Subset;
 use super::{Fault, HostFault, Scenario, Workload};
 use crate::World;
 use crate::check::Check;
-use crate::scenario::model::Model;
-use crate::scenario::{Invalid, Progress, Report, Required, Span};
+use crate::scenario::format::invalid::Invalid;
+use crate::scenario::format::model::Model;
+use crate::scenario::format::values::units::Span;
+use crate::scenario::judge::required::Required;
+use crate::scenario::report::Report;
+use crate::scenario::run::clock::Progress;
 use crate::world::hosting::Application;
 
 /// A scenario, with every key of a scenario file.

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 
-use crate::scenario::model::Model;
+use crate::scenario::format::model::Model;
 
 /// The keys that stay. Without one of them a fault or work would last longer, or a run be judged by more.
 const KEPT: [&str; 8] = [

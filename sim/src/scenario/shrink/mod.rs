@@ -2,15 +2,18 @@
 //!
 //! - `keys`: every key and entry of the file, and the scenario without it
 //! - `reduction`: fewer nodes, and less time
+//! - `services`: fewer and milder faults, for a service's failed run
 
 mod keys;
 mod reduction;
+#[cfg(feature = "internal")]
+mod services;
 
 use std::time::Duration;
 
 use self::reduction::Reduction;
-use super::Report;
-use super::model::Model;
+use crate::scenario::format::model::Model;
+use crate::scenario::report::Report;
 
 impl Model {
     /// Minimises a failing scenario, calling `fails` at most `limit` times. Returns the smallest one

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::scenario::model::Model;
-use crate::scenario::{Nodes, Span};
+use crate::scenario::format::model::Model;
+use crate::scenario::format::values::nodes::Nodes;
+use crate::scenario::format::values::units::Span;
 
 /// Work is thinned out up to this interval.
 const SPARSE: Duration = Duration::from_secs(60);

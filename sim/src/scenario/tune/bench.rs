@@ -9,8 +9,10 @@ use serf_core::{Instant, Status};
 use super::estimate::{Outcome, Sample};
 use super::watch::{Suspicion, Watch};
 use crate::rng::{Domain, below, generator, unit};
-use crate::scenario::model::{Expect, Model};
-use crate::scenario::{Nodes, Recorder, Standard};
+use crate::scenario::format::model::Model;
+use crate::scenario::format::tables::expect::{Expect, Standard};
+use crate::scenario::format::values::nodes::Nodes;
+use crate::scenario::report::recorder::Recorder;
 use crate::{Failure, Op, World};
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);

@@ -26,8 +26,8 @@ pub use self::estimate::{Basis, Bounds};
 use self::estimate::{Sample, WEEK};
 use self::round::Round;
 use self::strata::Stratum;
-use super::Trial;
 use crate::Failure;
+use crate::scenario::released::Trial;
 
 /// The simulated time of the first round, in which pauses occur at their true rate. Each further round
 /// may be three times as long.

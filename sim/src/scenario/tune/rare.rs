@@ -10,9 +10,10 @@ use super::strata::Stratum;
 use super::watch::Watch;
 use crate::Failure;
 use crate::rng::below;
-use crate::scenario::model::Fault;
-use crate::scenario::plan::Plan;
-use crate::scenario::{Nodes, Span};
+use crate::scenario::format::fault::Fault;
+use crate::scenario::format::plan::Plan;
+use crate::scenario::format::values::nodes::Nodes;
+use crate::scenario::format::values::units::Span;
 
 /// The trials of a stratum, which suffice for an extrapolation, and the failures that end them.
 const TRIALS: u64 = 24;

@@ -10,8 +10,8 @@ use super::estimate::{Outcome, Sample};
 use super::strata::Stratum;
 use super::watch::{Suspicion, Watch};
 use crate::rng::below;
-use crate::scenario::Span;
-use crate::scenario::recurrence::gap;
+use crate::scenario::format::fault::recurrence::gap;
+use crate::scenario::format::values::units::Span;
 use crate::{Failure, Op, World};
 
 /// A round ends after this many false failures. They are expensive, and change what is worth trying.

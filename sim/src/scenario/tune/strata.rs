@@ -8,9 +8,10 @@ use rand_chacha::ChaCha8Rng;
 use super::Cause;
 use super::estimate::{Basis, Bounds, Sample, WEEK};
 use crate::rng::unit;
-use crate::scenario::Times;
-use crate::scenario::model::{Fault, Model};
-use crate::scenario::plan::draws;
+use crate::scenario::format::fault::Fault;
+use crate::scenario::format::model::Model;
+use crate::scenario::format::plan::draws;
+use crate::scenario::format::values::times::Times;
 
 /// Durations that differ by less than this factor stay in one stratum.
 const ALIKE: f64 = 1.02;

@@ -1,0 +1,5 @@
+//! Benchmarks that measure broadcast, repair and healing on the cluster of a scenario.
+
+#[cfg(feature = "internal")]
+pub(super) mod healing;
+pub(super) mod load;

@@ -1,0 +1,104 @@
+//! What a scenario expects.
+
+use serde::{Deserialize, Serialize};
+
+use super::shape::Shape;
+use super::sides::SideBounds;
+pub use crate::check::standard::Standard;
+use crate::scenario::format::invalid::Invalid;
+use crate::scenario::format::is_default;
+use crate::scenario::format::model::Model;
+use crate::scenario::format::values::units::Span;
+
+/// Expectations in addition to the standard [checks](crate::check).
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Expect {
+    /// All views are correct within this time after the last fault ends and uplink queues drain. In an
+    /// audit with a heal step, it counts from the last moment within it at which a node was saturated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub converged_within: Option<Span>,
+    /// No healthy node marks a healthy, reachable node as failed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub no_false_failure: bool,
+    /// User events reach all healthy, connected nodes within this time. At least one must be
+    /// judged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delivered_to_all_within: Option<Span>,
+    /// Nodes that restore a snapshot or join with replay deliver or report all missed events within
+    /// this time. At least one event must be delivered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caught_up_within: Option<Span>,
+    /// All healthy, connected nodes answer each query within this time. At least one must be
+    /// judged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answered_by_all_within: Option<Span>,
+    /// Each key operation succeeds on all members that were alive when it began. At least one must
+    /// complete.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub keys_done_by_all: bool,
+    /// The number of nodes that are not running at the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub down_at_end: Option<usize>,
+    /// Every node that detects a crash does so within this time. At least one crash must be
+    /// detected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detected_within: Option<Span>,
+    /// The limit on a node's mean traffic after joining, in datagrams and streams.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_per_node_per_second: Option<u64>,
+    /// An additional traffic allowance per cluster member, since push/pull grows with the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_per_member_per_second: Option<f64>,
+    /// How often running nodes may be marked as failed, for any reason. A node that recovers and fails
+    /// again counts twice.
+    pub taken_for_failed: Option<u64>,
+    /// The deadline for key-value writes; see [`Freshness`](crate::check::Freshness).
+    pub state_visible_within: Option<Span>,
+    /// The time after which views must be stable, and all work must arrive, while a network fault lasts.
+    pub settles_within: Option<Span>,
+    /// The shape of a lasting fault that follows the recovery.
+    pub endures: Option<Shape>,
+    /// Limits on what each side of a network fault experiences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sides: Vec<SideBounds>,
+    /// Whether to add the checks of counters, events and timeouts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub audit: bool,
+    /// Whether the run ends with a heal step, the settling time and fresh work.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub recovers: bool,
+    /// Whether the deadlines for events and queries apply only while no fault is in effect.
+    /// Random scenarios set it, because they draw bounds and faults independently.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lenient: bool,
+    /// Checks that are switched off.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unchecked: Vec<Standard>,
+}
+
+impl Expect {
+    /// Returns the limit on a node's bytes per second in a cluster of this size, if there is one.
+    pub(in crate::scenario) fn most_bytes(&self, nodes: usize) -> Option<f64> {
+        let each = self.bytes_per_member_per_second.map(|it| it * nodes as f64);
+        match (self.bytes_per_node_per_second, each) {
+            (None, None) => None,
+            (own, each) => Some(own.unwrap_or(0) as f64 + each.unwrap_or(0.0)),
+        }
+    }
+}
+
+impl Model {
+    /// Checks the expectations about the time while a network fault lasts.
+    pub(in crate::scenario) fn validate_lasting(&self) -> Result<(), Invalid> {
+        if self.expect.endures.is_some() && !self.expect.recovers {
+            return Err(Invalid(
+                "expect.endures requires `expect.recovers = true`".to_owned(),
+            ));
+        }
+        for (nth, bounds) in self.expect.sides.iter().enumerate() {
+            bounds.validate(&format!("expect.sides.{nth}"), self)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,49 @@
+//! When a scenario's faults and work end, and how long it must therefore last.
+
+use std::time::Duration;
+
+use super::model::Model;
+use crate::check::settling_time;
+
+impl Model {
+    /// Returns when the last fault ends that delays convergence.
+    #[must_use]
+    pub fn calm_from(&self) -> Duration {
+        let faults = self
+            .faults
+            .iter()
+            .filter(|fault| fault.delays_convergence());
+        let faults = faults.map(|fault| fault.end(self.cluster.nodes).unwrap_or(fault.at.0));
+        let work = self.work.iter();
+        let work = work.filter_map(|work| work.disturbs_until(self.lasts.0));
+        faults.chain(work).max().unwrap_or_default()
+    }
+
+    /// Returns when the last work ends.
+    pub(in crate::scenario) fn busy_until(&self) -> Duration {
+        let work = self.work.iter();
+        work.map(|it| it.end(self.lasts.0))
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// Returns the shortest duration in which every expectation can be judged.
+    pub(in crate::scenario) fn least(&self) -> Duration {
+        let expect = &self.expect;
+        let bounds = [
+            expect.converged_within,
+            expect.delivered_to_all_within,
+            expect.caught_up_within,
+            expect.answered_by_all_within,
+            expect.detected_within,
+        ];
+        let bounds = bounds.into_iter().flatten().map(|bound| bound.0);
+        let params = self.config.params().ok();
+        let settling = params.and_then(|params| settling_time(&params, self.cluster.nodes));
+        let settled = self.calm_from() + bounds.chain(settling).max().unwrap_or_default();
+        let asked = self.faults.iter().filter(|fault| fault.query.is_some());
+        let answered = expect.answered_by_all_within.unwrap_or_default().0;
+        let answered = asked.map(|fault| fault.at.0 + answered);
+        answered.max().unwrap_or_default().max(settled)
+    }
+}

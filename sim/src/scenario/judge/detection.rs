@@ -1,0 +1,135 @@
+//! `expect.detected_within`: a deadline for noticing each crash.
+
+use std::time::Duration;
+
+use serf_core::{Event, Instant, MemberEventKind, Status};
+
+use crate::check::{Account, Check, Observation, Operation, What, describe};
+use crate::hosts::State;
+use crate::node_set::NodeSet;
+use crate::rows::grown;
+use crate::world::World;
+
+/// Finds the first crash that a node notices late, or never. The run goes on, so that its report has
+/// all detection times.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Detection {
+    bound: Duration,
+    /// For each node, the last crash whose deadline has been judged.
+    judged: Vec<Option<Instant>>,
+    /// The nodes that have crashed, and have not started since.
+    crashed: NodeSet,
+    account: Account,
+}
+
+impl Detection {
+    pub(in crate::scenario) fn within(bound: Duration) -> Self {
+        Self {
+            bound,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the crashes that were noticed late, or have not been noticed by the end of the run.
+    pub(super) fn account(&self, world: &World) -> Account {
+        let mut ended = self.clone();
+        for (node, host) in world.hosts.iter().enumerate() {
+            if host.state == State::Down
+                && host.starts > 0
+                && let Some(observer) = unaware(world, node)
+            {
+                ended.missed(world, observer, node);
+            }
+        }
+        ended.account
+    }
+
+    /// Returns when a node crashed, if it is still down after the deadline.
+    fn overdue(&self, world: &World, node: usize) -> Option<Instant> {
+        let host = &world.hosts[node];
+        let has_crashed = host.state == State::Down && host.starts > 0;
+        (has_crashed && host.ended + self.bound < world.now()).then_some(host.ended)
+    }
+
+    /// Judges a crash whose node returns after the deadline, but before the next sample.
+    fn on_return(&mut self, world: &World, node: usize) {
+        self.crashed.remove(node);
+        let crashed = world.hosts[node].ended;
+        if crashed + self.bound < world.now() {
+            self.judge(world, node, crashed);
+        }
+    }
+
+    /// Judges an overdue crash, once.
+    fn judge(&mut self, world: &World, node: usize, crashed: Instant) {
+        if grown(&mut self.judged, node).replace(crashed) != Some(crashed)
+            && let Some(observer) = unaware(world, node)
+        {
+            self.missed(world, observer, node);
+        }
+    }
+
+    fn missed(&mut self, world: &World, observer: usize, node: usize) {
+        let crashed = world.hosts[node].ended;
+        let deadline = crashed + self.bound;
+        let what = format!(
+            "{} went down at {:.3} s, and {} still listed it as alive",
+            world.name(node),
+            crashed.since(Instant::ZERO).as_secs_f64(),
+            world.name(observer)
+        );
+        self.account.add_unmet(deadline, world.now(), what, None);
+    }
+}
+
+/// Returns a member that ran when `node` crashed, and still lists it as alive. A slow processor or a
+/// drifting clock is no excuse.
+fn unaware(world: &World, node: usize) -> Option<usize> {
+    let name = world.name(node);
+    // Another node may have taken the name over.
+    if world.index_of(name) != Some(node) {
+        return None;
+    }
+    world.running().find(|&observer| {
+        let host = &world.hosts[observer];
+        let member = world.node(observer).and_then(|it| it.member(name));
+        host.is_reading()
+            && !host.leaving
+            && !host.refused
+            && host.started <= world.hosts[node].ended
+            && member.is_some_and(|it| it.status() == Status::Alive)
+    })
+}
+
+impl Check for Detection {
+    describe!("crashes are noticed in time", STARTED | EVENTS | OPERATIONS);
+
+    /// Finds the nodes that are late by less than the time between two samples, or were paused.
+    fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
+        match seen.what {
+            What::Done(Operation::Crash) => {
+                self.crashed.insert(seen.node);
+            }
+            What::Started { .. } if self.crashed.contains(seen.node) => {
+                self.on_return(seen.world, seen.node);
+            }
+            _ => {}
+        }
+        if let What::Event(Event::Member(change)) = seen.what
+            && change.kind == MemberEventKind::Failed
+            && let Some(node) = seen.world.index_of(change.member.name())
+            && self.overdue(seen.world, node).is_some()
+        {
+            self.missed(seen.world, seen.node, node);
+        }
+        Ok(())
+    }
+
+    fn sample(&mut self, world: &World) {
+        for node in 0..world.len() {
+            if let Some(crashed) = self.overdue(world, node) {
+                self.judge(world, node, crashed);
+            }
+        }
+    }
+}

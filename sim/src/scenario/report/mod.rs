@@ -1,0 +1,177 @@
+//! What a run measures, and the [`Report`] that holds it. Nothing here decides whether a run passes.
+//!
+//! - `recorder`, `reach`, `coverage`: record detections, the spread of events, and the features used
+//! - `impact`: records what each side of a network fault experiences
+//! - `statistics`: the figures that summaries and baselines use
+
+pub(super) mod coverage;
+pub(super) mod impact;
+pub(super) mod reach;
+pub(super) mod recorder;
+pub(super) mod statistics;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Failure;
+
+/// The result of a run. Times are in simulated seconds.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Report {
+    /// A one-sentence description of the scenario.
+    pub about: String,
+    /// The seed of the world.
+    pub seed: u64,
+    /// How many nodes it had.
+    pub nodes: usize,
+    /// The failure, if any.
+    pub failure: Option<Wrong>,
+    /// Whether it was stopped before its end.
+    pub stopped: bool,
+    /// The hash over every input and action.
+    pub trace: String,
+    /// How long it lasted.
+    pub simulated: f64,
+    /// The number of queue entries processed.
+    pub occurrences: u64,
+    /// How long it took until all nodes had joined and agreed.
+    pub joined_after: Option<f64>,
+    /// The origin of the scenario's times.
+    #[serde(default)]
+    pub began_at: f64,
+    /// The time to converge after the last fault ended and uplink queues drained.
+    pub converged_after: Option<f64>,
+    /// The time until the first node detected each crash.
+    pub noticed_first: Vec<f64>,
+    /// The time until the last node detected each crash.
+    pub noticed_last: Vec<f64>,
+    /// The latency of each user event that reached all nodes that stayed up.
+    pub delivered_after: Vec<f64>,
+    /// How long the last answer to each query took.
+    #[serde(default)]
+    pub answered_after: Vec<f64>,
+    /// A node's mean traffic in datagrams and streams since joining completed, or else since the
+    /// start.
+    pub bytes_per_node_per_second: f64,
+    /// A node's mean datagram rate over the same period.
+    pub datagrams_per_node_per_second: f64,
+    /// How often each fault occurred. Faults that never did are omitted.
+    pub faults: BTreeMap<String, u64>,
+    /// Each check's counters.
+    pub checks: BTreeMap<String, BTreeMap<String, u64>>,
+}
+
+/// A violated invariant or expectation.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Wrong {
+    /// The check or condition that failed.
+    pub expected: String,
+    /// What was found instead.
+    pub found: String,
+    /// When, in simulated seconds.
+    pub at: f64,
+}
+
+impl From<Failure> for Wrong {
+    fn from(failure: Failure) -> Self {
+        Self {
+            expected: failure.expected,
+            found: failure.found,
+            at: failure.at.as_nanos() as f64 / 1e9,
+        }
+    }
+}
+
+impl Report {
+    /// Returns `true` if the run completed without a failure.
+    #[must_use]
+    pub fn held(&self) -> bool {
+        self.failure.is_none() && !self.stopped
+    }
+
+    /// Returns a check's counter by name.
+    #[must_use]
+    pub fn tally(&self, what: &str) -> Option<u64> {
+        let mut tallies = self.checks.iter().filter(|it| it.0 != Self::MARKS);
+        tallies.find_map(|(_, tally)| tally.get(what)).copied()
+    }
+
+    /// Returns the named latency samples, in seconds.
+    #[must_use]
+    pub fn times(&self) -> [(&'static str, &[f64]); 4] {
+        [
+            ("crash noticed first after", &self.noticed_first),
+            ("crash noticed last after", &self.noticed_last),
+            ("event delivered after", &self.delivered_after),
+            ("query answered after", &self.answered_after),
+        ]
+    }
+
+    /// Returns all named statistics, with latencies summarised by the quantiles in [`TAIL`].
+    #[must_use]
+    pub fn numbers(&self) -> Vec<(String, f64)> {
+        let totals = self.totals().into_iter();
+        let mut out: Vec<_> = totals.map(|(name, n)| (name.to_owned(), n)).collect();
+        for (name, list) in self.times() {
+            let tail = TAIL.into_iter();
+            out.extend(tail.filter_map(|(label, share)| {
+                Some((format!("{name} [s], {label}"), quantile(list, share)?))
+            }));
+        }
+        for (fault, count) in &self.faults {
+            out.push((fault.clone(), *count as f64));
+        }
+        out
+    }
+}
+
+/// The reported quantiles and their labels.
+pub const TAIL: [(&str, f64); 5] = [
+    ("median", 0.5),
+    ("90 %", 0.9),
+    ("99 %", 0.99),
+    ("99.9 %", 0.999),
+    ("most", 1.0),
+];
+
+/// Returns the nearest-rank quantile, or `None` if `numbers` is empty.
+#[must_use]
+pub fn quantile(numbers: &[f64], share: f64) -> Option<f64> {
+    let mut sorted = numbers.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    let place = (sorted.len() as f64 * share).ceil() as usize;
+    sorted.get(place.saturating_sub(1)).copied()
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { seed, nodes, .. } = self;
+        write!(f, "seed {seed}, {nodes} nodes, {:.1} s: ", self.simulated)?;
+        match &self.failure {
+            Some(wrong) => write!(
+                f,
+                "FAILED at {:.3} s: {}: {}",
+                wrong.at, wrong.expected, wrong.found
+            )?,
+            None if self.stopped => f.write_str("stopped")?,
+            None => f.write_str("passed")?,
+        }
+        write!(f, " (trace {})", self.trace)
+    }
+}
+
+/// Nodes whose view is wrong when the run ends.
+pub(super) const WRONG_VIEWS: &str = "wrong views at the end";
+
+/// The seconds in which views were wrong after they had first agreed.
+pub(super) const WRONG_AGAIN: &str = "seconds in which views were wrong again";
+
+/// How often the heal step had to act.
+pub(super) const INTERVENTIONS: &str = "operator interventions";
+
+pub(super) fn count<'a>(report: &'a mut Report, what: &str) -> &'a mut u64 {
+    let about = report.checks.entry("all views agree".to_owned());
+    about.or_default().entry(what.to_owned()).or_default()
+}
