@@ -31,66 +31,29 @@
 //!
 //! # The source
 //!
-//! A module imports only from those below it in this list.
+//! Besides [`cli`] and [`rpc`], the library exports the agent's [`config`], its [`log`] with the output
+//! to [`syslog`], and the syntax of a [`duration`].
 //!
-//! - [`cli`]: the command line, with a file for each command
-//! - `daemon`: the process: startup, signals, reload and exit
-//! - `http`: metrics and health, the cluster as JSON, and a page that shows it
-//! - `rpc_server`, `mdns`: the agent's side of RPC; finding peers by multicast DNS
-//! - `agent`: the state that its parts share: node, coalesced events, tags, health, member history
-//! - `scenario`: a cluster or a configuration as a scenario for the simulator
-//! - `demo`: a small cluster to look at
-//! - `reachability`: which paths between members are broken, and what explains that
-//! - [`config`]: from flags and files to settings
-//! - [`rpc`]: the RPC protocol and its client
-//! - `template`, `dns`: files and names that follow the catalogue
-//! - `handler`, `event`: commands that run on events, and those events
-//! - `service`: this agent's service instances and their checks
-//! - `telemetry`: metrics for Prometheus, statsd and SIGUSR1
-//! - `catalogue`: indexed snapshots of the cluster, with self-preservation and flap damping
-//! - `catch_up`: whether the agent has caught up with its cluster since it started
-//! - `signing`, `bans`: signed events and queries; the cluster's ban list
-//! - `seeds`: seeds from SRV records and commands
-//! - [`log`], [`syslog`], `level`, `printer`: the log; output that never blocks
-//! - `store`, `shell`: the file that outlasts a restart; child processes
-//! - [`duration`], `text`, `refusal`: Go's durations; remote text on one line; error messages
-//! - `distance`, `connection_limit`: cached round-trip estimates; eviction of idle connections
-//! - `worker`, `sync`: the threads that serve HTTP and DNS; locking
+//! The folders group the code by what it does for an operator. "Inside the agent" in the repository's
+//! `ARCHITECTURE.md` lists them in the order of their imports, and follows an event and a service
+//! through them.
 
 #![forbid(unsafe_code)]
 
 mod agent;
-mod bans;
-mod catalogue;
-mod catch_up;
 pub mod cli;
+mod cluster;
 pub mod config;
-mod connection_limit;
 mod daemon;
-mod demo;
-mod distance;
-mod dns;
-pub mod duration;
-mod event;
+mod diagnostics;
+mod discovery;
 mod handler;
-mod http;
-mod level;
-pub mod log;
-mod mdns;
-mod printer;
-mod reachability;
-mod refusal;
+mod monitoring;
 pub mod rpc;
-mod rpc_server;
-mod scenario;
-mod seeds;
-mod service;
-mod shell;
-mod signing;
-mod store;
-mod sync;
-pub mod syslog;
-mod telemetry;
-mod template;
+mod security;
+mod server;
+mod system;
 mod text;
-mod worker;
+
+pub use monitoring::{log, syslog};
+pub use text::duration;

@@ -1,28 +1,20 @@
-//! The state that the parts of a running agent share.
+//! The running agent: [`Agent`], the state that its tasks and clients share, and the work done on it.
+//!
+//! Each folder uses [`Agent`], and otherwise imports only from those below it in this list.
+//!
+//! - `events`: takes the node's events to handlers and subscribers
+//! - `join`: finds the cluster and joins it
+//! - `publish`: writes this agent's tags, services and key-value state
+//! - `operations`: procedures in which the agents of a cluster work together, such as a key rotation
+//! - `health`: whether this agent is healthy and ready
+//! - `reports`: records of what has happened, for the log and `serf why`
 
-pub(crate) mod accepted;
-pub(crate) mod address;
-pub(crate) mod announcer;
-pub(crate) mod applied;
-pub(crate) mod audit;
-pub(crate) mod conditions;
-pub(crate) mod diagnosis;
-pub(crate) mod dissemination;
 pub(crate) mod events;
 pub(crate) mod health;
 pub(crate) mod join;
-pub(crate) mod key_age;
-mod lossy;
-mod minority;
-mod newest;
-pub(crate) mod pings;
-mod pipeline;
-mod readiness;
-mod rotation;
-pub(crate) mod state;
-pub(crate) mod storage;
-pub(crate) mod story;
-pub(crate) mod verified;
+pub(crate) mod operations;
+pub(crate) mod publish;
+pub(crate) mod reports;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,21 +26,23 @@ use serf_tokio::files::Store;
 use serf_tokio::{CallError, Handle, JoinError, Joined, Stats, Stopped};
 use tokio::sync::{Notify, broadcast};
 
-use crate::bans::Bans;
-use crate::catalogue::{Catalogue, STABLE_AFTER};
-use crate::catch_up::CatchUp;
+use crate::cluster::catalogue::{Catalogue, STABLE_AFTER};
+use crate::cluster::catch_up::CatchUp;
 use crate::config::{Secrets, Settings};
-use crate::event::AgentEvent;
+use crate::diagnostics::reachability::Reporter;
 use crate::handler::Handlers;
-use crate::log::Log;
-use crate::reachability::Reporter;
-use crate::signing::Verifier;
-use crate::sync::lock;
-use crate::telemetry::{Reading, Telemetry, of_health, of_process, of_services};
-use announcer::Announcer;
-use health::{Health, Signs};
-use key_age::KeyAge;
-use story::Stories;
+use crate::handler::event::AgentEvent;
+use crate::monitoring::log::Log;
+use crate::monitoring::telemetry::{Reading, Telemetry, of_health, of_process, of_services};
+use crate::security::bans::Bans;
+use crate::security::signing::Verifier;
+use crate::system::sync::lock;
+use health::key_age::{self, KeyAge};
+use health::{Health, Signs, address, minority, readiness};
+use operations::{diagnosis, rotation};
+use publish::announcer::Announcer;
+use reports::story::Stories;
+use reports::{audit, lossy};
 
 pub(crate) use join::describe as describe_join_error;
 
@@ -272,16 +266,22 @@ impl Agent {
             // The members of a snapshot count as failed until the node has met them.
             readings.retain(|it| it.name() != "members_failed");
         }
-        readings.extend(self.store.iter().flat_map(crate::telemetry::of_store));
+        readings.extend(
+            self.store
+                .iter()
+                .flat_map(crate::monitoring::telemetry::of_store),
+        );
         for (command, handler) in self.handlers.stats() {
-            readings.extend(crate::telemetry::of_handler(&command, &handler));
+            readings.extend(crate::monitoring::telemetry::of_handler(&command, &handler));
         }
         let health = self.health(node);
         let ready = self.unready_reasons(node).is_empty();
         readings.extend(of_health(ready, &health.reasons, &health.warnings));
         readings.extend(of_process(self.started));
         readings.extend(self.announcer.probe_metrics());
-        readings.extend(crate::telemetry::of_lossy(&self.losses.members()));
+        readings.extend(crate::monitoring::telemetry::of_lossy(
+            &self.losses.members(),
+        ));
         readings.extend(of_services(
             &self.announcer.instances(),
             &self.catalogue.flapping(),

@@ -8,7 +8,7 @@ use super::output::{complain, say_lines};
 use super::remote::tags;
 use crate::config::{Document, RawConfig};
 use crate::daemon::{Source, run};
-use crate::duration::GoDuration;
+use crate::text::duration::GoDuration;
 
 /// Runs an agent, which is one node of a cluster. On interrupt it leaves the cluster and exits.
 #[derive(Debug, clap::Parser)]

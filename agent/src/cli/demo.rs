@@ -8,7 +8,7 @@ use super::command::{Failure, Run};
 use super::output::say;
 use crate::config::{Document, RawConfig};
 use crate::daemon::{Source, run};
-use crate::demo::Demo;
+use crate::diagnostics::demo::Demo;
 
 /// Runs a small cluster in one process, with a web page on which you can stop nodes, cut the
 /// network and watch failure detection. It installs nothing and leaves no files.

@@ -8,7 +8,7 @@ use super::command::{Failure, Run};
 use super::output::say;
 use super::remote::{Remote, name_and_payload};
 use super::sign::Sign;
-use crate::signing::{Kind, Message};
+use crate::security::signing::{Kind, Message};
 
 /// Sends a user event to all members of the cluster.
 #[derive(Debug, clap::Parser)]

@@ -10,11 +10,11 @@ use super::command::{Failure, Run, interrupts};
 use super::output::{Format, complain, say, say_bytes, say_json};
 use super::remote::{Remote, failed, name_and_payload, tags};
 use super::sign::Sign;
-use crate::duration::GoDuration;
 use crate::rpc::Client;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, query};
-use crate::signing::{Kind, Message};
+use crate::security::signing::{Kind, Message};
+use crate::text::duration::GoDuration;
 
 /// Sends a query and prints the responses until all members have answered or it times out. Members
 /// that did not answer are listed on standard error.

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use super::command::{Failure, Run};
 use super::output::say_document;
 use super::remote::{Remote, failed_unless_known};
+use crate::discovery::template;
 use crate::rpc::codec::Encode;
 use crate::rpc::frame::Limits;
 use crate::rpc::protocol::RenderRequest;
-use crate::template;
 
 /// Renders a template with a running agent's current data. Nothing is written or run.
 #[derive(Debug, clap::Parser)]

@@ -11,9 +11,9 @@ use super::output::{complain, complain_lines};
 use super::remote::{Remote, failed};
 use crate::config::{Document, RawConfig};
 use crate::daemon::Source;
+use crate::diagnostics::scenario::{self, Setup};
 use crate::rpc::ClientError;
 use crate::rpc::protocol::{ScenarioResponse, error};
-use crate::scenario::{self, Setup};
 use crate::text;
 
 /// The size of the largest cluster that the simulator accepts.

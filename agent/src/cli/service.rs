@@ -11,12 +11,12 @@ use serf_tokio::files::json_text;
 use super::command::{Failure, Run, read_input};
 use super::output::{Format, complain, say, say_json, say_table};
 use super::remote::{Remote, failed, failed_unless_known};
-use crate::catalogue::take_instances;
-use crate::duration::GoDuration;
+use crate::cluster::catalogue::take_instances;
+use crate::discovery::service::WHOLE_HOST;
 use crate::rpc::protocol::{DrainRequest, ServiceInstance, error};
 use crate::rpc::{Client, ClientError};
-use crate::service::WHOLE_HOST;
 use crate::text;
+use crate::text::duration::GoDuration;
 
 const MAX_FILE_BYTES: u64 = 512 << 10;
 const DEFAULT_WAIT: Duration = Duration::from_secs(60);

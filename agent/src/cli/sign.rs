@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::command::Failure;
 use super::remote::failed;
 use crate::rpc::{Client, ClientError};
-use crate::signing::{self, Message, TRAILER_LEN};
+use crate::security::signing::{self, Message, TRAILER_LEN};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Sign {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serf_core::Config;
 
-use crate::duration::GoDuration;
+use crate::text::duration::GoDuration;
 
 /// Makes a silent member fail after about `time`, in a cluster of any size.
 pub(super) fn tune(config: &mut Config, time: Duration) -> Result<(), String> {

@@ -6,9 +6,9 @@ use std::time::Duration;
 use serf_core::Tags;
 
 use super::extensions::Extensions;
-use crate::dns;
-use crate::service::{self, Origin, Service};
-use crate::template::{self, Template};
+use crate::discovery::dns;
+use crate::discovery::service::{self, Origin, Service};
+use crate::discovery::template::{self, Template};
 
 /// The validated settings for discovery.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -110,7 +110,7 @@ impl Discovery {
 mod tests {
     use super::super::object::object;
     use super::*;
-    use crate::template::Wait;
+    use crate::discovery::template::Wait;
 
     fn read(text: &str) -> Result<Discovery, String> {
         let mut given = object(text).unwrap().given;

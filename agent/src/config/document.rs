@@ -11,8 +11,8 @@ use super::object::{keys, object};
 use super::raw::{files, read};
 use super::settings::{NEEDS_KEY, WITHOUT_EFFECT};
 use super::{ConfigFileError, RawConfig, Settings};
-use crate::seeds::SeedGroup;
-use crate::service;
+use crate::cluster::seeds::SeedGroup;
+use crate::discovery::service;
 
 const NO_HCL: &str = "HCL is not supported; convert the file to JSON";
 

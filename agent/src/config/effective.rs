@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::RawConfig;
 use super::settings::{SHORTEST, bound};
-use crate::duration::GoDuration;
+use crate::text::duration::GoDuration;
 use serf_core::{Config, Versions, Wires};
 use serf_tokio::JournalLimits;
 

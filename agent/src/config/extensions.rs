@@ -13,9 +13,9 @@ use super::effective::HIDDEN;
 use super::merge::config;
 use super::object::{alone, keys, tidy_within};
 use super::template::RawTemplate;
-use crate::duration::GoDuration;
+use crate::discovery::service::Definition;
 use crate::handler::Timeouts;
-use crate::service::Definition;
+use crate::text::duration::GoDuration;
 
 /// From what every IPv4 path can carry to the largest UDP payload.
 const PACKET_SIZES: RangeInclusive<usize> = 508..=65_507;

@@ -70,7 +70,7 @@ pub enum InvalidConfig {
         /// The key.
         key: &'static str,
         /// As given.
-        value: crate::duration::GoDuration,
+        value: crate::text::duration::GoDuration,
     },
     /// An invalid encryption key.
     #[error("Invalid encryption key: {0} (expected 16, 24 or 32 bytes in base64)")]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use zeroize::Zeroizing;
 
-use crate::duration::GoDuration;
+use crate::text::duration::GoDuration;
 
 /// Combines a value with that of a later source.
 pub(super) trait Merge {

@@ -5,7 +5,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde_json::{Deserializer, Map, Value};
 use serf_tokio::files::{explain, json_text};
 
-use crate::duration::GoDuration;
+use crate::text::duration::GoDuration;
 
 /// Keys of newer versions of HashiCorp Serf that have no effect here. Its documentation uses the first
 /// spelling.

@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 
 use super::merge::{Merge, config};
 use super::object::{alone, object, text, tidy};
-use crate::duration::GoDuration;
+use crate::text::duration::GoDuration;
 
 config! {
     /// One source of configuration: a file, or all flags together. Absent keys are

@@ -10,10 +10,10 @@ use serf_tokio::JournalLimits;
 
 use super::address::{Interface, on_interface, to_advertise, to_bind};
 use super::{InvalidConfig, RawConfig, Runtime};
-use crate::duration::GoDuration;
 use crate::handler::EventScript;
-use crate::log::{Format, Level, UnknownLevel};
-use crate::syslog::Facility;
+use crate::monitoring::log::{Format, Level, UnknownLevel};
+use crate::monitoring::syslog::Facility;
+use crate::text::duration::GoDuration;
 
 /// Keys that are accepted for compatibility and ignored.
 pub(super) const WITHOUT_EFFECT: &[&str] = &["enable_compression", "validate_node_names"];

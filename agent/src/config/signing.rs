@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::extensions::Extensions;
-use crate::signing::Policy;
+use crate::security::signing::Policy;
 
 impl Extensions {
     /// Validates the keys and reads the signers file. Returns `None` if signing is not configured.

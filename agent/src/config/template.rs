@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::duration::GoDuration;
-use crate::template::{Template, Wait};
+use crate::discovery::template::{Template, Wait};
+use crate::text::duration::GoDuration;
 
 /// The default `wait` of a template.
 const WAIT: &str = "2s:10s";

@@ -8,17 +8,17 @@ use serf_tokio::{Events, Options, Tags};
 use super::handover::Handover;
 use super::source::{Loaded, read_keyring};
 use super::{addresses, catalogue, node, owner};
-use crate::agent::announcer::Announcer;
-use crate::agent::state::configure_state;
+use crate::agent::publish::announcer::Announcer;
+use crate::agent::publish::state::configure_state;
 use crate::agent::{Agent, NODE_EVENTS_KEPT};
 use crate::config::Settings;
+use crate::discovery::service::{Announcement, Services};
 use crate::handler::Handlers;
-use crate::log::Log;
-use crate::service::{Announcement, Services};
+use crate::monitoring::log::Log;
 
 /// Opens the store, if there is one, and claims it for this node.
 pub(super) fn open_store(loaded: &mut Loaded) -> Result<Option<Store>, String> {
-    let store = crate::store::open(
+    let store = crate::system::store::open(
         loaded.settings.snapshot.as_deref(),
         loaded.discovery.services_file.as_deref(),
     );

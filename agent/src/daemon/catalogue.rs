@@ -4,8 +4,8 @@ use serf_core::snapshot::Replay;
 use serf_tokio::Handle;
 use serf_tokio::files::Store;
 
-use crate::catalogue::{Catalogue, Policy};
-use crate::catch_up::CatchUp;
+use crate::cluster::catalogue::{Catalogue, Policy};
+use crate::cluster::catch_up::CatchUp;
 use crate::config::{Discovery, Settings};
 
 pub(super) fn start(

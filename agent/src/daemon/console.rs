@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use crate::agent::Agent;
 use crate::config::Settings;
-use crate::printer::Printer;
+use crate::monitoring::printer::Printer;
 
 /// The destination of status messages: standard output, standard error if the log is JSON, or none in a
 /// demo.

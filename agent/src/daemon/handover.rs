@@ -18,8 +18,8 @@ use serf_tokio::{Key, Keyring, Stopped};
 use zeroize::Zeroizing;
 
 use crate::agent::Agent;
-use crate::agent::state::change_state;
-use crate::catalogue::is_internal;
+use crate::agent::publish::state::change_state;
+use crate::cluster::catalogue::is_internal;
 use crate::config::Settings;
 use crate::handler::Waiting;
 

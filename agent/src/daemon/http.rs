@@ -7,11 +7,11 @@ use tokio::net::TcpListener;
 use super::addresses;
 use super::console::shown_addr;
 use crate::agent::Agent;
-use crate::agent::diagnosis::Observer;
-use crate::agent::verified::EventSender;
+use crate::agent::events::verified::EventSender;
+use crate::agent::operations::diagnosis::Observer;
 use crate::config::Discovery;
-use crate::demo::Demo;
-use crate::http::{self, Access, Backend};
+use crate::diagnostics::demo::Demo;
+use crate::server::http::{self, Access, Backend};
 
 pub(super) async fn start(
     addr: &str,

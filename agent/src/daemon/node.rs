@@ -5,7 +5,7 @@
 use serf_tokio::{BindError, Events, Handle, Options};
 
 use crate::config::Runtime;
-use crate::refusal;
+use crate::text::refusal;
 
 /// Starts the node.
 ///

@@ -16,10 +16,10 @@ use socket2::{Domain, Socket, Type};
 use super::addresses;
 use super::source::{Loaded, Source, host_name, read_keyring};
 use crate::config::Settings;
-use crate::refusal;
+use crate::monitoring::syslog::Syslog;
 use crate::rpc::stream::socket_path;
-use crate::signing::Policy;
-use crate::syslog::Syslog;
+use crate::security::signing::Policy;
+use crate::text::refusal;
 
 /// The directories that the systemd unit creates before it starts the agent.
 const UNIT_DIRECTORIES: [&str; 2] = ["/var/lib/serf", "/run/serf"];

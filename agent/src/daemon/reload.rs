@@ -5,9 +5,9 @@ use std::sync::Arc;
 use super::source::{Loaded, Source};
 use super::start::Started;
 use super::{preflight, supervisor};
-use crate::agent::state::configure_state;
+use crate::agent::publish::state::configure_state;
 use crate::rpc::protocol::ReloadResponse;
-use crate::rpc_server::ReloadReply;
+use crate::server::rpc::ReloadReply;
 
 impl Started {
     /// Applies the settings that can change at run time. The outcome goes to the console and `reply`.

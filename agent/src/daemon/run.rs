@@ -12,9 +12,9 @@ use super::{network, preflight, supervisor};
 use crate::agent::Agent;
 use crate::agent::join::Joiner;
 use crate::config::Join;
-use crate::demo::Demo;
-use crate::printer::{self, STDERR};
-use crate::telemetry;
+use crate::diagnostics::demo::Demo;
+use crate::monitoring::printer::{self, STDERR};
+use crate::monitoring::telemetry;
 
 /// Runs an agent until it leaves, is stopped, or fails to start. With a demo, it prints no banner.
 pub(crate) async fn run(source: Source, demo: Option<Arc<Demo>>) -> Result<ExitCode, String> {

@@ -9,12 +9,12 @@ use serf_core::keyring::Key;
 use serf_tokio::Keyring;
 use serf_tokio::files::{load_keyring, load_tags};
 
-use crate::agent::announcer::OwnTags;
+use crate::agent::publish::announcer::OwnTags;
 use crate::config::{Discovery, Document, RawConfig, Secrets, Settings, check_listener};
+use crate::diagnostics::scenario::Setup;
 use crate::handler::Timeouts;
-use crate::log::Log;
-use crate::scenario::Setup;
-use crate::signing::Policy;
+use crate::monitoring::log::Log;
+use crate::security::signing::Policy;
 
 /// The keys that a reload applies.
 const APPLIED_AT_ONCE: &[&str] = &[

@@ -11,28 +11,29 @@ use super::console::{Console, local_addr, shown_addr};
 use super::handover::Handover;
 use super::source::{Loaded, Source, host_name};
 use super::{addresses, http, network, reaper};
-use crate::agent::{
-    Agent, address, audit, conditions, dissemination, events, key_age, pings, storage,
-};
+use crate::agent::health::{address, conditions, key_age};
+use crate::agent::join::mdns;
+use crate::agent::reports::{audit, dissemination, pings, storage};
+use crate::agent::{Agent, events};
 use crate::config::Settings;
-use crate::demo::Demo;
+use crate::diagnostics::demo::Demo;
+use crate::diagnostics::scenario::Setup;
+use crate::discovery::dns;
+use crate::discovery::template::Templates;
 use crate::handler::Gate;
-use crate::log::{Format, Log};
-use crate::printer::{STDERR, STDOUT};
+use crate::monitoring::log::{Format, Log};
+use crate::monitoring::printer::{STDERR, STDOUT};
+use crate::monitoring::syslog::Syslog;
+use crate::monitoring::telemetry::{self, Sinks, StateUsage};
 use crate::rpc::stream::socket_path;
-use crate::rpc_server::{self, Listener};
-use crate::scenario::Setup;
-use crate::syslog::Syslog;
-use crate::telemetry::{self, Sinks, StateUsage};
-use crate::template::Templates;
-use crate::{dns, mdns};
+use crate::server::rpc::{self, Listener};
 
 /// An agent whose parts all run.
 pub(super) struct Started {
     pub(super) agent: Arc<Agent>,
     /// Ends when all events of the node have been dispatched.
     pub(super) events: JoinHandle<()>,
-    pub(super) reloads: mpsc::Receiver<rpc_server::ReloadReply>,
+    pub(super) reloads: mpsc::Receiver<rpc::ReloadReply>,
     pub(super) console: Console,
     pub(super) loaded: Loaded,
     pub(super) setup: watch::Sender<Setup>,
@@ -186,7 +187,7 @@ async fn start_dns(addr: &str, domain: &str, agent: &Agent) -> Result<(), String
 async fn start_rpc(
     settings: &Settings,
     agent: &Arc<Agent>,
-    request_reload: mpsc::Sender<rpc_server::ReloadReply>,
+    request_reload: mpsc::Sender<rpc::ReloadReply>,
     setup: watch::Receiver<Setup>,
 ) -> Result<String, String> {
     let listener = rpc_listener(&settings.rpc_addr).await;
@@ -194,7 +195,7 @@ async fn start_rpc(
     let rpc_addr = shown_addr(&settings.rpc_addr, listener.local_addr());
     let reached = local_addr(&rpc_addr, listener.local_addr());
     agent.handlers.set_rpc_addr(reached);
-    tokio::spawn(rpc_server::serve(
+    tokio::spawn(rpc::serve(
         listener,
         Arc::clone(agent),
         request_reload,

@@ -9,7 +9,7 @@ use super::handover::Handover;
 use super::signals::Signals;
 use super::start::Started;
 use super::{network, supervisor};
-use crate::printer;
+use crate::monitoring::printer;
 
 /// The timeout of a leave that a signal has requested.
 const LEAVE_LIMIT: Duration = Duration::from_secs(3);

@@ -9,7 +9,7 @@ use serf_tokio::Member;
 use serf_tokio::files::Transaction;
 use tokio::time::Instant;
 
-use crate::event::AgentEvent;
+use crate::handler::event::AgentEvent;
 
 /// The table of jobs. A key is the job's [`Order`] followed by its command.
 pub(super) const TABLE: &str = "handler-jobs";

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::invocation;
 pub(super) use super::invocation::Local;
 use super::output::Tail;
-use crate::event::AgentEvent;
+use crate::handler::event::AgentEvent;
 
 /// How long a handler may take before the log warns.
 const SLOW: Duration = Duration::from_secs(1);
@@ -128,7 +128,7 @@ async fn execute(
     // Both outputs share one pipe, which keeps their lines in order.
     let (write, mut read) = pipe::pipe()?;
     let write: OwnedFd = write.into_blocking_fd()?;
-    let mut shell = crate::shell::command(command)?;
+    let mut shell = crate::system::shell::command(command)?;
     shell
         .envs(invocation::variables(local, event))
         .stdin(Stdio::piped())

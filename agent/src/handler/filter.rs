@@ -4,7 +4,7 @@ use std::fmt;
 
 use serf_core::MemberEventKind;
 
-use crate::event::AgentEvent;
+use crate::handler::event::AgentEvent;
 
 /// One element of a filter list, such as `member-join` or `user:deploy`.
 #[derive(Debug, Clone, PartialEq, Eq)]

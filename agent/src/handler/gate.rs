@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::bans::Bans;
-use crate::catch_up::CatchUp;
-use crate::event::AgentEvent;
-use crate::signing::{Kind, Message, Verifier};
+use crate::cluster::catch_up::CatchUp;
+use crate::handler::event::AgentEvent;
+use crate::security::bans::Bans;
+use crate::security::signing::{Kind, Message, Verifier};
 
 /// How long saved events wait for a restarted agent to find its cluster.
 const RESTART_WAIT: Duration = Duration::from_secs(5);

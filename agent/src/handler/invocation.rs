@@ -3,7 +3,7 @@
 use serf_core::Tags;
 use serf_tokio::Member;
 
-use crate::event::AgentEvent;
+use crate::handler::event::AgentEvent;
 
 /// The node that a handler runs on.
 #[derive(Debug, Clone, Default)]

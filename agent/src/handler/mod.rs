@@ -3,6 +3,7 @@
 //! They run one at a time, in the order of the events and then of the configuration. A handler that
 //! holds up the others for too long continues on its own. With a snapshot, the jobs are in the store.
 //!
+//! - `event`: the events that handlers and RPC clients receive
 //! - `script`, `filter`: the configuration
 //! - `queue`, `backlog`: jobs for all handlers and for one, their limits, and their entries in the store
 //! - `schedule`: which job starts when
@@ -11,6 +12,7 @@
 
 mod backlog;
 mod command;
+pub(crate) mod event;
 mod filter;
 mod gate;
 mod invocation;
@@ -35,7 +37,7 @@ mod fixture {
     use serf_core::{LamportTime, MemberEventKind, QueryFlags};
     use serf_tokio::{Member, Options, Tags, bind};
 
-    use crate::event::AgentEvent;
+    use crate::handler::event::AgentEvent;
 
     pub(super) async fn member(name: &str, tags: &[(&str, &str)]) -> Member {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());

@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use super::EventScript;
 use super::backlog::{self, Job, Saved};
 use super::schedule::Schedule;
-use crate::event::AgentEvent;
-use crate::telemetry::HandlerStats;
+use crate::handler::event::AgentEvent;
+use crate::monitoring::telemetry::HandlerStats;
 
 /// The table of the configured commands, by which a restart recognises new ones.
 const COMMANDS: &str = "handler-commands";

@@ -15,10 +15,10 @@ use super::command::{self, Local, Outcome};
 use super::gate::Gate;
 use super::queue::Queue;
 use super::selection::{Selection, Waiting};
-use crate::event::AgentEvent;
-use crate::store;
-use crate::sync::lock;
-use crate::telemetry::{HandlerStats, Telemetry};
+use crate::handler::event::AgentEvent;
+use crate::monitoring::telemetry::{HandlerStats, Telemetry};
+use crate::system::store;
+use crate::system::sync::lock;
 
 /// How long handlers may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use serf_tokio::files::Transaction;
 use tokio::time::Instant;
 
 use super::backlog::{Backlog, Job, Order};
-use crate::event::AgentEvent;
+use crate::handler::event::AgentEvent;
 
 /// A query waits for other jobs for at most this fraction of its timeout.
 const QUERY_WAIT_DIVISOR: u32 = 3;

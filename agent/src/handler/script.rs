@@ -1,6 +1,6 @@
 //! The configuration of a handler: `[FILTERS=]COMMAND`.
 
-use crate::event::AgentEvent;
+use crate::handler::event::AgentEvent;
 
 use super::{EventFilter, UnknownFilter};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::backlog::Job;
-use crate::event::AgentEvent;
+use crate::handler::event::AgentEvent;
 
 /// One run of a handler that has not started.
 #[derive(Debug, Serialize, Deserialize)]

@@ -20,7 +20,7 @@ use super::dial::dial;
 use super::frame::{FrameReader, Limits};
 use super::protocol::{self as msg, command};
 use super::stream::{Sink, Source};
-use crate::sync::lock;
+use crate::system::sync::lock;
 
 /// Records of one subscription that may wait to be taken; later ones are lost.
 const SUBSCRIPTION_CAPACITY: usize = 512;

@@ -1,7 +1,7 @@
 //! The RPC protocol between an agent and its clients.
 //!
-//! [`Client`] talks to an agent, be it of this project or HashiCorp's. [`protocol`] names the
-//! messages, [`codec`] and [`frame`] turn them into bytes and back.
+//! [`Client`] talks to an agent, either this project's or HashiCorp's. [`protocol`] names the
+//! messages, and [`codec`] and [`frame`] turn them into bytes and back.
 //!
 //! ```no_run
 //! use serf_agent::rpc::Client;

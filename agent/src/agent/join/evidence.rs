@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use serf_core::StreamFailure;
 use serf_tokio::{SeedFailure, SeedFailureReason};
 
-use crate::agent::readiness::Evidence;
-use crate::seeds::means_no_address;
+use crate::agent::health::readiness::Evidence;
+use crate::cluster::seeds::means_no_address;
 
 /// Judges a join that has reached no other agent. `own` is the address that this one advertises.
 pub(super) fn of_lone_join(failures: &[SeedFailure], own: SocketAddr) -> Evidence {

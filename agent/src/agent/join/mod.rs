@@ -1,9 +1,14 @@
 //! Joins the configured seeds, and keeps the node's seeds up to date.
 //!
 //! Each [`SeedGroup`] has a task of its own, which reports what it finds to the agent's readiness.
+//!
+//! - `evidence`: what a join means for readiness
+//! - `failure`: the text of a failed join
+//! - `mdns`: finds peers by multicast DNS, without seeds
 
 mod evidence;
 mod failure;
+pub(crate) mod mdns;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,12 +18,12 @@ use serf_tokio::{CallError, JoinError, Joined, SeedFailure};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::Agent;
-use super::readiness::Evidence;
-use crate::catch_up::Phase;
+use crate::agent::Agent;
+use crate::agent::health::readiness::Evidence;
+use crate::cluster::catch_up::Phase;
+use crate::cluster::seeds::SeedGroup;
 use crate::config::Join;
-use crate::seeds::SeedGroup;
-use crate::sync::lock;
+use crate::system::sync::lock;
 pub(crate) use failure::{describe, describe_on_a_line};
 
 /// How much less often sources of seeds are asked while the agent has a peer. Cloud APIs limit their rate.

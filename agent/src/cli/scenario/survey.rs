@@ -9,9 +9,9 @@ use tokio::task::JoinSet;
 
 use crate::cli::command::Failure;
 use crate::cli::remote::{failed, lag};
+use crate::diagnostics::scenario::{self, Cluster, HASHICORP, Observed, Setup};
 use crate::rpc::protocol::{Coordinate, Member, ScenarioResponse, Stats};
 use crate::rpc::{Client, ClientError};
-use crate::scenario::{self, Cluster, HASHICORP, Observed, Setup};
 
 /// How many requests for coordinates are in flight at once.
 const PIPELINED: usize = 256;

@@ -8,14 +8,14 @@ use serf_core::{ClusterState, StateScope, StateWrites};
 use serf_tokio::files::{explain, json_text};
 
 use super::State;
-use crate::catalogue::is_internal;
 use crate::cli::command::{Failure, read_input};
 use crate::cli::output::{complain, say};
 use crate::cli::remote::failed_unless_known;
-use crate::duration::GoDuration;
+use crate::cluster::catalogue::is_internal;
+use crate::discovery::service::ENTRY_OVERHEAD_BYTES;
 use crate::rpc::protocol::{StateRequest, error};
 use crate::rpc::{Client, ClientError};
-use crate::service::ENTRY_OVERHEAD_BYTES;
+use crate::text::duration::GoDuration;
 
 /// The largest input. An export of the largest cluster fits.
 const MAX_INPUT: u64 = 256 << 20;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::catalogue::Instance;
+use crate::cluster::catalogue::Instance;
 use crate::rpc::codec::records;
 
 records! {

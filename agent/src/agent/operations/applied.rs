@@ -1,0 +1,201 @@
+//! Waits until every live member has applied this agent's tags and services.
+//!
+//! The agent sends its version in a query, in rounds. An agent responds once its catalogue has that
+//! version and its templates are up to date, or shortly before the round ends. Other nodes only
+//! acknowledge the query.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serf_core::{Member, Name, Query, QueryParams, Status, Wire};
+use serf_tokio::{Answer, CallError, Handle, Stopped};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+
+use crate::agent::Agent;
+use crate::cluster::catalogue::RECORD_PREFIX;
+use crate::rpc::protocol::DrainResponse;
+use crate::text::list;
+
+pub(in crate::agent) const QUERY_NAME: &str = "serf:applied";
+const APPLIED: &[u8] = b"applied";
+const BEHIND: &[u8] = b"behind";
+
+const UNSUPPORTED: &str =
+    "cannot confirm the change, as they run an earlier release or another program";
+const FAILED: &str = "failed before they confirmed the change";
+
+/// A member that only acknowledges this many rounds does not support the query.
+const SILENT_ROUNDS: u8 = 2;
+
+/// As many names as always fit in a query.
+const MAX_ADDRESSED: usize = 3;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(10);
+
+/// Bounds the queries that wait for a response.
+static RESPONDERS: Semaphore = Semaphore::const_new(1024);
+
+/// How recent a member's tags and service records are.
+#[derive(Debug, Serialize, Deserialize)]
+struct Version {
+    incarnation: u32,
+    /// `None` if its records are not replicated to this node.
+    records: Option<u64>,
+}
+
+impl Version {
+    async fn of(member: &Member, handle: &Handle) -> Result<Self, Stopped> {
+        let state = handle.state(member.name()).await?.unwrap_or_default();
+        let records = state
+            .iter()
+            .filter(|(key, _)| key.starts_with(RECORD_PREFIX));
+        let newest = records.map(|(_, value)| value.version().get()).max();
+        let replicated = member.wire() == Wire::Native && !member.is_legacy();
+        Ok(Self {
+            incarnation: member.incarnation(),
+            records: replicated.then_some(newest.unwrap_or(0)),
+        })
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Progress {
+    /// It has acknowledged this many rounds, and responded to none.
+    Acknowledged(u8),
+    Behind,
+    Applied,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WaitError {
+    #[error("the change is in effect, but after {0:?} these members have not applied it: {1}")]
+    Timeout(Duration, String),
+    #[error("the change is in effect, but the members cannot be queried: {0}")]
+    Node(#[from] CallError),
+}
+
+/// Queries the members once per `round`, for at most `limit`.
+pub(in crate::agent) async fn wait(
+    handle: &Handle,
+    round: Duration,
+    limit: Duration,
+) -> Result<DrainResponse, WaitError> {
+    let deadline = Instant::now() + limit;
+    let mut round_end = Instant::now();
+    let mut progress = BTreeMap::new();
+    loop {
+        let mut pending = Vec::new();
+        let mut unsupported = Vec::new();
+        let mut failed = Vec::new();
+        let mut members = 0;
+        for member in handle.members().await.map_err(CallError::from)? {
+            let name = member.name().clone();
+            match (member.status(), progress.get(&name)) {
+                (Status::Alive, Some(Progress::Applied)) => members += 1,
+                (Status::Alive, Some(Progress::Acknowledged(SILENT_ROUNDS..))) => {
+                    unsupported.push(name)
+                }
+                (Status::Alive, _) => {
+                    progress
+                        .entry(name.clone())
+                        .or_insert(Progress::Acknowledged(0));
+                    pending.push(name);
+                }
+                (Status::Failed, Some(it)) if *it != Progress::Applied => failed.push(name),
+                _ => {}
+            }
+        }
+        if pending.is_empty() {
+            let groups = [(unsupported, UNSUPPORTED), (failed, FAILED)].into_iter();
+            let groups = groups.filter(|(names, _)| !names.is_empty());
+            let warnings = groups
+                .map(|(names, why)| format!("Warning: these members {why}: {}", list(&names)))
+                .collect();
+            return Ok(DrainResponse { members, warnings });
+        }
+        sleep_until(round_end).await;
+        if Instant::now() >= deadline {
+            return Err(WaitError::Timeout(limit, list(&pending)));
+        }
+        round_end = deadline.min(Instant::now() + round);
+        let params = QueryParams {
+            filter_nodes: if pending.len() <= MAX_ADDRESSED {
+                pending
+            } else {
+                Vec::new()
+            },
+            request_ack: true,
+            timeout: Some(round),
+            ..QueryParams::default()
+        };
+        if let Ok(asked) = timeout_at(round_end, ask(handle, params, &mut progress)).await {
+            asked?;
+        }
+    }
+}
+
+async fn ask(
+    handle: &Handle,
+    params: QueryParams,
+    progress: &mut BTreeMap<Name, Progress>,
+) -> Result<(), CallError> {
+    let version = Version::of(&handle.local().await?, handle).await?;
+    let payload = serde_json::to_vec(&version).expect("plain data has a JSON form");
+    let mut answers = handle.query(QUERY_NAME, &payload, params).await?;
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Answer::Ack { from } => {
+                if let Progress::Acknowledged(rounds) =
+                    progress.entry(from).or_insert(Progress::Acknowledged(0))
+                {
+                    *rounds = rounds.saturating_add(1);
+                }
+            }
+            Answer::Response { from, payload } if *payload == *APPLIED => {
+                progress.insert(from, Progress::Applied);
+            }
+            Answer::Response { from, payload } if *payload == *BEHIND => {
+                progress.insert(from, Progress::Behind);
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Responds to a query named [`QUERY_NAME`] in the background. It changes nothing, so it needs no
+/// signature.
+pub(in crate::agent) fn respond(agent: Arc<Agent>, query: Query) {
+    tokio::spawn(async move {
+        let delay = (query.timeout / 2).min(MAX_RESPONSE_DELAY);
+        let permit = RESPONDERS.try_acquire();
+        let applied =
+            permit.is_ok() && timeout(delay, catch_up(&agent, &query)).await == Ok(Some(()));
+        // Fails only if the requester has stopped waiting.
+        let _ = agent
+            .handle
+            .respond(query.key, if applied { APPLIED } else { BEHIND })
+            .await;
+    });
+}
+
+async fn catch_up(agent: &Agent, query: &Query) -> Option<()> {
+    let wanted: Version = serde_json::from_slice(&query.payload).ok()?;
+    loop {
+        let mut members = agent.handle.members().await.ok()?.into_iter();
+        let member = members.find(|it| Some(it.name()) == query.source_name.as_ref())?;
+        let known = Version::of(&member, &agent.handle).await.ok()?;
+        if known.incarnation >= wanted.incarnation
+            && known
+                .records
+                .is_none_or(|it| wanted.records.is_none_or(|wanted| it >= wanted))
+        {
+            return agent.catalogue.applied().await.ok();
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}

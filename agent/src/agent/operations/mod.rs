@@ -1,0 +1,12 @@
+//! Procedures that a client asks of one agent, and in which the other agents take part.
+//!
+//! - `rotation`: replaces the gossip key
+//! - `applied`: waits until every member has applied this agent's tags and services
+//! - `diagnosis`: surveys the paths between members
+//!
+//! Each asks the other agents with a query of a reserved name, which `events::verified` passes to its
+//! responder. A new procedure of this kind gets a module here, and its command a file in `cli`.
+
+pub(super) mod applied;
+pub(crate) mod diagnosis;
+pub(super) mod rotation;

@@ -1,0 +1,217 @@
+//! Keeps track of one member's broken paths, and reports them to the agents that ask.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use serf_core::{Member, Name, PeerPath, Query, Status};
+use serf_tokio::{Handle, Stopped};
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::is_recent_release;
+use super::report::{BrokenPath, MAX_PATHS, Report, Udp};
+use super::tcp::TcpPaths;
+use crate::system::sync::lock;
+
+pub(crate) const QUERY_NAME: &str = "serf:paths";
+
+/// The payload of a query that asks members to dial some peers before they respond.
+pub(super) const TEST_FIRST: &[u8] = b"test";
+
+/// A peer is failing if this many connections in a row do not open in time.
+const ATTEMPTS: u32 = 2;
+const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The longest time that a round of connections takes.
+pub(super) const ROUND_TIME: Duration = DIAL_TIMEOUT.saturating_mul(ATTEMPTS);
+
+/// The pause between rounds while there is a sign of a fault.
+const ROUND_INTERVAL: Duration = Duration::from_secs(5);
+
+/// However many queries arrive, rounds are this far apart.
+const MIN_ROUND_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a peer must have accepted no connection before it is a warning. One that has crashed is
+/// suspected sooner.
+const LASTING: Duration = Duration::from_secs(15);
+
+/// Responses are spread over a millisecond for each member, so that they fit in the requester's socket.
+const MAX_SPREAD_MILLIS: u64 = 2000;
+
+/// The queries that may wait for a response.
+const MAX_RESPONDERS: usize = 64;
+
+#[derive(Debug)]
+pub(crate) struct Reporter {
+    node: Handle,
+    tcp: Mutex<TcpPaths>,
+    /// Held during a round of connections.
+    dialling: tokio::sync::Mutex<()>,
+    responders: Semaphore,
+}
+
+impl Reporter {
+    pub(crate) fn new(node: Handle) -> Arc<Self> {
+        Arc::new(Self {
+            node,
+            tcp: Mutex::new(TcpPaths::new(Instant::now())),
+            dialling: tokio::sync::Mutex::default(),
+            responders: Semaphore::new(MAX_RESPONDERS),
+        })
+    }
+
+    /// Dials peers in the background, until the node stops.
+    pub(crate) async fn watch(self: Arc<Self>) -> Result<(), Stopped> {
+        loop {
+            sleep(ROUND_INTERVAL).await;
+            let has_detours = !self.node.reachability().await?.detours.is_empty();
+            let is_due = lock(&self.tcp).is_due(Instant::now());
+            if has_detours || is_due {
+                self.dial_peers(has_detours).await?;
+            }
+        }
+    }
+
+    /// Returns the live peers that have accepted no connection for a while.
+    pub(crate) fn peers_without_tcp(&self) -> Vec<Name> {
+        let failing = lock(&self.tcp).failing(Instant::now()).into_iter();
+        let lasting = failing.filter(|(_, age)| *age >= LASTING);
+        lasting.map(|(name, _)| name).collect()
+    }
+
+    /// Responds to the query in the background.
+    pub(crate) fn respond(self: Arc<Self>, query: Query) {
+        tokio::spawn(async move {
+            let Ok(_permit) = self.responders.try_acquire() else {
+                return Ok(());
+            };
+            if *query.payload == *TEST_FIRST {
+                self.dial_peers(true).await?;
+            }
+            let members = self.node.members().await?;
+            let spread = MAX_SPREAD_MILLIS.min(members.len() as u64);
+            sleep(Duration::from_millis(fastrand::u64(0..=spread))).await;
+            let mut report = self.report(&members).await?;
+            // The size limit is a setting. An empty report would claim that nothing is broken.
+            while self
+                .node
+                .respond(query.key, &report.encode())
+                .await
+                .is_err()
+                && report.paths.len() > 1
+            {
+                report.paths.truncate(report.paths.len() * 3 / 4);
+            }
+            Ok::<(), Stopped>(())
+        });
+    }
+
+    /// Returns a sample of the broken paths, with those to live peers first.
+    pub(super) async fn report(&self, members: &[Member]) -> Result<Report, Stopped> {
+        let mut broken: BTreeMap<Name, BrokenPath> = BTreeMap::new();
+        for detour in self.node.reachability().await?.detours {
+            let udp = match detour.path {
+                PeerPath::Relay(relay) => Udp::Via(relay.to_string()),
+                PeerPath::Stream => Udp::Stream,
+                _ => continue,
+            };
+            let path = broken_path(&detour.member, udp, detour.age);
+            broken.insert(detour.member, path);
+        }
+        for (peer, age) in lock(&self.tcp).failing(Instant::now()) {
+            let path = broken_path(&peer, Udp::Direct, age);
+            broken.entry(peer).or_insert(path).lacks_tcp = true;
+        }
+        for member in members {
+            if member.status() == Status::Failed {
+                let path = broken_path(member.name(), Udp::Failed, Duration::ZERO);
+                broken.insert(member.name().clone(), path);
+            }
+        }
+        let mut paths: Vec<_> = broken.into_values().collect();
+        fastrand::shuffle(&mut paths);
+        // Only a few of many detours have been dialled, and a small sample would miss those.
+        paths.sort_by_key(|path| match (&path.udp, path.lacks_tcp) {
+            (Udp::Via(_), true) => 0,
+            (Udp::Failed, _) => 2,
+            _ => 1,
+        });
+        paths.truncate(MAX_PATHS);
+        Ok(Report { paths })
+    }
+
+    async fn dial_peers(&self, is_thorough: bool) -> Result<(), Stopped> {
+        let _turn = self.dialling.lock().await;
+        let began = Instant::now();
+        if lock(&self.tcp).since_last_round(began) < MIN_ROUND_INTERVAL {
+            return Ok(());
+        }
+        let (candidates, addrs) = self.candidates().await?;
+        let mut dials = JoinSet::new();
+        for name in lock(&self.tcp).plan(&candidates, is_thorough) {
+            let addr = addrs[&name];
+            dials.spawn(async move { Some((name, accepts(addr).await?)) });
+        }
+        let results = dials.join_all().await.into_iter().flatten().collect();
+        lock(&self.tcp).record(results, began, Instant::now());
+        Ok(())
+    }
+
+    /// Returns the peers that should accept a connection, and their addresses. Those with a detour come
+    /// first, and the order is otherwise random.
+    async fn candidates(&self) -> Result<(Vec<Name>, BTreeMap<Name, SocketAddr>), Stopped> {
+        let detours = self.node.reachability().await?.detours;
+        let mut addrs = BTreeMap::new();
+        for member in self.node.members().await? {
+            let is_well = member.status() == Status::Alive && !member.suspected();
+            if is_well && member.name() != self.node.name() && is_recent_release(&member) {
+                addrs.insert(member.name().clone(), member.addr());
+            }
+        }
+        let mut names: Vec<_> = addrs.keys().cloned().collect();
+        fastrand::shuffle(&mut names);
+        names.sort_by_cached_key(|name| {
+            let found = detours.binary_search_by(|detour| detour.member.cmp(name));
+            found.is_err()
+        });
+        Ok((names, addrs))
+    }
+}
+
+fn broken_path(peer: &Name, udp: Udp<String>, age: Duration) -> BrokenPath {
+    BrokenPath {
+        peer: peer.to_string(),
+        udp,
+        lacks_tcp: false,
+        seconds: u32::try_from(age.as_secs()).unwrap_or(u32::MAX),
+    }
+}
+
+/// Returns whether a connection opens, or `None` for a local error, such as a lack of file descriptors.
+async fn accepts(addr: SocketAddr) -> Option<bool> {
+    for _ in 0..ATTEMPTS {
+        match timeout(DIAL_TIMEOUT, TcpStream::connect(addr)).await {
+            Ok(Ok(_)) => return Some(true),
+            Ok(Err(error)) if !is_caused_by_the_path(error.kind()) => return None,
+            Ok(Err(_)) | Err(_) => {}
+        }
+    }
+    Some(false)
+}
+
+const fn is_caused_by_the_path(kind: ErrorKind) -> bool {
+    matches!(
+        kind,
+        ErrorKind::ConnectionRefused
+            | ErrorKind::HostUnreachable
+            | ErrorKind::NetworkUnreachable
+            // A route or a firewall of this host forbids the connection.
+            | ErrorKind::PermissionDenied
+            | ErrorKind::InvalidInput
+    )
+}

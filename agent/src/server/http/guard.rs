@@ -1,0 +1,223 @@
+//! Access control.
+//!
+//! Any client that reaches the address may read. An operator's browser is such a client, and other
+//! sites must not read or change anything through it. Cross-site requests are recognised by `Origin`
+//! and `Sec-Fetch-Site`, and DNS rebinding by a `Host` that is not one of the agent's names.
+
+use std::net::IpAddr;
+
+use hyper::HeaderMap;
+use hyper::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
+
+use crate::server::rpc::same;
+
+const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+
+/// Returns the names that are accepted without configuration: the node's, the host's, the one in
+/// `http_addr`, and the node's in the agent's DNS zone. `dns` is that server's address and domain.
+pub(crate) fn names(node: &str, http_addr: &str, dns: Option<&(String, String)>) -> Vec<String> {
+    let host = gethostname::gethostname().to_string_lossy().into_owned();
+    let mut names = vec![node.to_owned(), host, name(http_addr).to_owned()];
+    names.extend(dns.map(|(_, domain)| format!("{node}.node.{domain}")));
+    names.retain(|name| !name.is_empty());
+    names
+}
+
+/// Why a request is refused.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(super) enum Denied {
+    #[error(
+        "'{given}' is not a name of this agent: use its address or {own}, or add the name to http_hosts"
+    )]
+    Host { given: String, own: String },
+    #[error("requests from pages of other sites are refused")]
+    CrossSite,
+    #[error("the HTTP API is read-only because the agent has no http_auth")]
+    ReadOnly,
+    #[error("this needs the header 'Authorization: Bearer TOKEN' with the agent's http_auth")]
+    Token,
+}
+
+/// The conditions for a request.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Access {
+    /// The token for writes. If it is empty, all writes are refused.
+    pub(crate) token: String,
+    /// The accepted host names, besides IP addresses and `localhost`. `*.example.com` matches all
+    /// names below that domain.
+    pub(crate) names: Vec<String>,
+}
+
+impl Access {
+    /// Checks that a request may be answered. Any site may link to the page.
+    pub(super) fn admit(&self, headers: &HeaderMap, is_page: bool) -> Result<(), Denied> {
+        let host = text(headers, &HOST).unwrap_or_default();
+        let trusted = host.is_empty() || self.is_own(name(host)) || self.knows_token(headers);
+        if !trusted {
+            return Err(Denied::Host {
+                given: host.to_owned(),
+                own: self
+                    .names
+                    .first()
+                    .map_or("localhost", String::as_str)
+                    .to_owned(),
+            });
+        }
+        let origin = text(headers, &ORIGIN);
+        let site = text(headers, &SEC_FETCH_SITE).unwrap_or("none");
+        let other = origin.is_some_and(|origin| {
+            let origin = origin.split_once("://").map_or(origin, |(_, host)| host);
+            !origin.eq_ignore_ascii_case(host)
+        });
+        if other || !(is_page || matches!(site, "none" | "same-origin")) {
+            return Err(Denied::CrossSite);
+        }
+        Ok(())
+    }
+
+    /// Checks that a request may write.
+    pub(super) fn admit_change(&self, headers: &HeaderMap) -> Result<(), Denied> {
+        if self.token.is_empty() {
+            return Err(Denied::ReadOnly);
+        }
+        if !self.knows_token(headers) {
+            return Err(Denied::Token);
+        }
+        Ok(())
+    }
+
+    fn knows_token(&self, headers: &HeaderMap) -> bool {
+        let shown = headers.get(AUTHORIZATION).map(|it| it.as_bytes());
+        let shown = shown.and_then(|shown| match shown.split_at_checked("Bearer ".len()) {
+            Some((scheme, token)) if scheme.eq_ignore_ascii_case(b"Bearer ") => Some(token),
+            _ => None,
+        });
+        !self.token.is_empty() && shown.is_some_and(|it| same(it, self.token.as_bytes()))
+    }
+
+    fn is_own(&self, name: &str) -> bool {
+        name.parse::<IpAddr>().is_ok()
+            || matches_name("localhost", name)
+            || self.names.iter().any(|own| matches_name(own, name))
+    }
+}
+
+/// Compares host names, ignoring case and a final dot.
+fn matches_name(pattern: &str, name: &str) -> bool {
+    let normalise = |text: &str| text.trim_end_matches('.').to_ascii_lowercase();
+    let pattern = normalise(pattern);
+    let name = normalise(name);
+    match pattern.strip_prefix("*.") {
+        Some(domain) => name.ends_with(&format!(".{domain}")),
+        None => name == pattern,
+    }
+}
+
+fn text<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Option<&'h str> {
+    // A value that is not text must match no name.
+    headers.get(name).map(|it| it.to_str().unwrap_or("?"))
+}
+
+/// Returns the host of `name:port` or `[address]:port`.
+fn name(host: &str) -> &str {
+    match host.strip_prefix('[') {
+        Some(rest) => rest.split(']').next().unwrap_or_default(),
+        None => host.split(':').next().unwrap_or_default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper::header::HeaderValue;
+
+    use super::*;
+
+    fn headers(given: &[(&'static str, &str)]) -> HeaderMap {
+        let pair = |(name, value): &(&'static str, &str)| {
+            let value = HeaderValue::from_str(value).unwrap();
+            (HeaderName::from_static(name), value)
+        };
+        given.iter().map(pair).collect()
+    }
+
+    fn access() -> Access {
+        Access {
+            token: "secret".to_owned(),
+            names: vec!["web1".to_owned()],
+        }
+    }
+
+    #[test]
+    fn other_host_names_need_the_token() {
+        for host in ["127.0.0.1:7374", "[::1]:80", "localhost", "WEB1:80"] {
+            let own = access().admit(&headers(&[("host", host)]), false);
+            assert_eq!(own, Ok(()), "{host}");
+        }
+        // This is what DNS rebinding looks like.
+        let rebound = ("host", "evil.example:7374");
+        for is_page in [false, true] {
+            let refused = access()
+                .admit(&headers(&[rebound]), is_page)
+                .unwrap_err()
+                .to_string();
+            assert!(refused.contains("use its address or web1"), "{refused}");
+        }
+        let known = headers(&[rebound, ("authorization", "bearer secret")]);
+        assert_eq!(access().admit(&known, false), Ok(()));
+    }
+
+    #[test]
+    fn a_wildcard_matches_only_names_below_its_domain() {
+        assert!(matches_name("*.svc.local", "Serf.ns.svc.local."));
+        for name in ["svc.local", "evilsvc.local", "a.svc.local.evil.example"] {
+            assert!(!matches_name("*.svc.local", name), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_default_names_cover_the_node_the_zone_and_the_listen_address() {
+        let dns = ("127.0.0.1:8600".to_owned(), "serf".to_owned());
+        let found = names("n1", "serf.example:7374", Some(&dns));
+        for name in ["n1", "serf.example", "n1.node.serf"] {
+            assert!(found.iter().any(|it| it == name), "{found:?}");
+        }
+        // A wildcard address has no name, and must not add an empty one.
+        assert!(!names("n1", ":7374", None).contains(&String::new()));
+    }
+
+    #[test]
+    fn pages_of_other_sites_get_no_answer() {
+        let host = ("host", "localhost:7374");
+        let own = headers(&[
+            host,
+            ("origin", "http://localhost:7374"),
+            ("sec-fetch-site", "same-origin"),
+        ]);
+        assert_eq!(access().admit(&own, false), Ok(()));
+        for foreign in [
+            ("origin", "http://evil.example"),
+            ("origin", "http://localhost:8080"),
+            ("origin", "null"),
+            ("sec-fetch-site", "cross-site"),
+            ("sec-fetch-site", "same-site"),
+        ] {
+            let refused = access().admit(&headers(&[host, foreign]), false);
+            assert!(refused.is_err(), "{foreign:?}");
+        }
+        // A link to the page is harmless.
+        let link = headers(&[host, ("sec-fetch-site", "cross-site")]);
+        assert_eq!(access().admit(&link, true), Ok(()));
+    }
+
+    #[test]
+    fn writes_need_the_token_and_are_refused_if_none_is_configured() {
+        let with = |value: &str| headers(&[("authorization", value)]);
+        assert_eq!(access().admit_change(&with("Bearer secret")), Ok(()));
+        for wrong in ["Bearer secre", "Bearer ", "secret", "Basic secret"] {
+            assert!(access().admit_change(&with(wrong)).is_err(), "{wrong}");
+        }
+        assert!(access().admit_change(&HeaderMap::new()).is_err());
+        let without = Access::default().admit_change(&with("Bearer "));
+        assert_eq!(without, Err(Denied::ReadOnly));
+    }
+}
