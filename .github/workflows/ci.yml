@@ -62,7 +62,7 @@ jobs:
       - run: .ci/run partition scale
       - run: .ci/run outside
       - run: .ci/run alone
-      - run: tests/lints/run
+      - run: tests/standalone/lints/run
 
   faults:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -79,7 +79,7 @@ jobs:
       - name: Run real agents through 600 faults
         run: |
           for run in 0 1 2 3 4 5; do
-            tests/faults/run.py target/debug/serf --seed "$((GITHUB_RUN_NUMBER * 10 + run))" --faults 100 --out target
+            tests/agents/faults/run.py target/debug/serf --seed "$((GITHUB_RUN_NUMBER * 10 + run))" --faults 100 --out target
           done
       - uses: actions/upload-artifact@v7
         if: failure()
@@ -97,7 +97,7 @@ jobs:
       # The namespaces share the kernel's neighbour table, which fits only 32 of them by default.
       - run: sudo sysctl net.ipv4.neigh.default.gc_thresh2=4096 net.ipv4.neigh.default.gc_thresh3=8192
       - name: Run enough real agents for batches through ten faults
-        run: sudo tests/faults/run.py target/debug/serf --seed "$GITHUB_RUN_NUMBER" --agents 40 --faults 10 --out target
+        run: sudo tests/agents/faults/run.py target/debug/serf --seed "$GITHUB_RUN_NUMBER" --agents 40 --faults 10 --out target
 
   explore:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

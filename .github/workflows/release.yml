@@ -34,7 +34,7 @@ jobs:
       - name: Try the package and the image
         run: |
           .ci/installed target/dist/*.deb
-          target/python/bin/python3 tests/deployment/image.py target/static/serf
+          target/python/bin/python3 tests/agents/deployment/image.py target/static/serf
       - uses: actions/upload-artifact@v7
         with:
           name: dist

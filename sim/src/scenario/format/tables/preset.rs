@@ -12,7 +12,7 @@ use serf_core::wire::Wires;
 pub enum Preset {
     /// This implementation.
     Default,
-    /// A model of HashiCorp's agent. `tests/fidelity/run.py` compares it with real ones. No setting
+    /// A model of HashiCorp's agent. `tests/agents/fidelity/run.py` compares it with real ones. No setting
     /// removes our verification pings, so the model has fewer false failures than they do.
     Hashicorp,
 }

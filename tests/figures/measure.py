@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Measures the published figures, by running the commands that the manual prints above its tables.
 
-    tests/figures.py                       # everything: about two hours and 10 GiB, on an idle machine
-    tests/figures.py crash-detection       # one section; --list names them
-    tests/figures.py --tiny --programs target/debug    # only shows that the commands work
+    tests/figures/measure.py                       # everything: about two hours and 10 GiB, on an idle machine
+    tests/figures/measure.py crash-detection       # one section; --list names them
+    tests/figures/measure.py --tiny --programs target/debug    # only shows that the commands work
 
 Each section gets a file in the output directory, with its commands, their output, the machine and the CPU time that
 other processes took meanwhile. A section that measures real time fails on a busy machine. Needs Linux, user namespaces,
@@ -21,7 +21,7 @@ from pathlib import Path
 
 from testbed.hosts import run
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 
 # The pages, each with the prefix of its sections' names.
 PAGES = {"docs/reference/figures.md": "", "docs/internals/benchmarks.md": "internals-"}
@@ -54,7 +54,7 @@ KERNEL_THREAD = 0x200000
 
 # What `--tiny` replaces in the commands, in this order.
 TINY = {
-    r"(tests/fidelity/run.py .*) >": r"\1 --nodes=4 --scenarios idle --seeds=1 >",
+    r"(tests/agents/fidelity/run.py .*) >": r"\1 --nodes=4 --scenarios idle --seeds=1 >",
     r"(benches/figures.py .*)": r"\1 --size 3 --minutes 0.02 --rounds 1 --packets 100",
     r"(benches/news.py .*)": r"\1 --size 3 --rounds 1 --rest 1 --events 5",
     r"(benches/mixed.py .*)": r"\1 --size 2 --mixes 1 --rates 3 --seconds 2",

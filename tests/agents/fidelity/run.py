@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Runs the same scenarios on real agents and in the simulator, and prints both results and their ratios.
 
-    tests/fidelity/run.py target/release/serf target/release/serf-sim --nodes 30
-    tests/fidelity/run.py /usr/bin/serf target/release/serf-sim --nodes 30 --hashicorp
+    tests/agents/fidelity/run.py target/release/serf target/release/serf-sim --nodes 30
+    tests/agents/fidelity/run.py /usr/bin/serf target/release/serf-sim --nodes 30 --hashicorp
 
 Traffic is the mean per node, of datagrams with their IP and UDP headers and of the payload of streams.
 The simulator does not count TCP headers, so they have rows of their own. A run takes about 25 minutes,

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how often the regression gate is wrong, on unlike scenarios.
 
-    tests/gate_rates.py target/release/serf-sim
+    tests/figures/gate_rates.py target/release/serf-sim
 
 Every sweep has seeds of its own. Each unchanged sweep is the baseline of all other sweeps of its scenario.
 """

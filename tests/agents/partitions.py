@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Cuts the network of real agents, and prints what users see while the fault lasts.
 
-    tests/partitions.py target/release/serf /usr/bin/serf
+    tests/agents/partitions.py target/release/serf /usr/bin/serf
 
 Each program and shape gets a cluster of its own, and all run at once, for three minutes. A row has:
 

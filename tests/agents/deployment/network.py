@@ -9,7 +9,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from testbed.hosts import add_bridge, add_host, inside, isolate, run, wait
 
-PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
+PACKAGING = Path(__file__).resolve().parents[3] / "packaging"
 
 # The test's own address on the bridge.
 GATEWAY = "10.0.0.254"

@@ -1,6 +1,6 @@
 //! A removed key remains neither in a node nor in freed memory.
 
-#[path = "../../core/tests/arena/mod.rs"]
+#[path = "../../../core/tests/arena/mod.rs"]
 mod arena;
 
 use std::collections::VecDeque;

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from testbed.hosts import Failure, add_host, inside, ip, wait
 
-PACKAGED = Path(__file__).resolve().parents[2] / "packaging" / "agent.json"
+PACKAGED = Path(__file__).resolve().parents[3] / "packaging" / "agent.json"
 
 # The first agents are the seeds, which all agents have in `retry_join`.
 SEEDS = 2

@@ -2,7 +2,7 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../core/tests/arena/mod.rs"]
+#[path = "../../../core/tests/arena/mod.rs"]
 mod arena;
 
 use arena::{SECRET, traces};
