@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::event::Event;
 use crate::keyring::report::KeyReport;
-use crate::query::{Answer, QueryKey, QuerySummary};
+use crate::query::{Answer, QuerySummary};
 use crate::time::Instant;
+use crate::wire::query::QueryKey;
 
 /// An operation for the driver to perform, returned by
 /// [`Node::poll_action`](crate::Node::poll_action).
@@ -160,6 +161,30 @@ pub enum StreamFailure {
     MemberGone,
     /// The receiver's application does not handle requests.
     NoHandler,
+}
+
+/// Classifies the error of a connection, for [`StreamInput::Failed`]. Needs
+/// the feature `std`.
+///
+/// The distinction matters: a node takes a refusal as evidence that its peer has exited.
+#[cfg(feature = "std")]
+impl From<&std::io::Error> for StreamFailure {
+    fn from(error: &std::io::Error) -> Self {
+        use std::io::ErrorKind as Kind;
+        match error.kind() {
+            Kind::ConnectionRefused => Self::Refused,
+            Kind::HostUnreachable | Kind::NetworkUnreachable | Kind::AddrNotAvailable => {
+                Self::Unreachable
+            }
+            Kind::TimedOut => Self::TimedOut,
+            Kind::ConnectionReset
+            | Kind::ConnectionAborted
+            | Kind::BrokenPipe
+            | Kind::NotConnected
+            | Kind::UnexpectedEof => Self::Reset,
+            _ => Self::Other,
+        }
+    }
 }
 
 impl fmt::Display for StreamFailure {

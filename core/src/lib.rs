@@ -131,7 +131,6 @@ mod coordinates;
 mod detection_time;
 mod direct;
 mod dissemination;
-mod driving;
 mod error;
 mod event;
 mod events;
@@ -144,7 +143,6 @@ mod legacy;
 mod limits;
 mod member;
 mod membership;
-pub mod message;
 mod name;
 mod node;
 mod ownership;
@@ -155,6 +153,7 @@ mod push_pull;
 mod queries;
 mod query;
 mod reachability;
+mod reconcile;
 mod repair;
 mod rng;
 mod secret;
@@ -167,6 +166,14 @@ mod transport;
 mod user_event;
 mod versions;
 pub mod wire;
+
+/// The messages of the gossip protocol as plain values (wire-protocol reference, section 3).
+///
+/// The state machine reads and writes these; [`wire`] encodes them. Fields borrow from
+/// the received packet, so decoding does not allocate.
+pub mod message {
+    pub use crate::wire::message::*;
+}
 
 pub use action::{Action, CommandId, Outcome, StreamFailure, StreamId, StreamInput};
 pub use clock::LamportTime;
@@ -190,12 +197,13 @@ pub use push_pull::redial::Seeds;
 pub use queries::pattern;
 pub use queries::responder::RespondError;
 pub use query::{Answer, QuerySummary};
-pub use query::{NoAnswer, Query, QueryFilters, QueryFlags, QueryKey, QueryParams};
+pub use query::{NoAnswer, Query, QueryFilters, QueryParams};
 pub use reachability::{Detour, PeerPath, Reachability, Side};
 pub use stats::{Counters, QueueReport, QueueStats};
 pub use tags::Tags;
 pub use time::Instant;
 pub use user_event::UserEvent;
+pub use wire::query::{QueryFlags, QueryKey};
 pub use wire::{UnknownWires, Wire, Wires};
 
 /// Identifies this build of the protocol: the crate's version, `+`, and a fingerprint of its sources.

@@ -4,8 +4,8 @@
 //! forward every message. Senders enforce these limits; receivers have their own bounds.
 
 use crate::error::SizeError;
-use crate::message::{Filters, Message, Query, QueryResponse, Relay, SerfMessage, UserEvent};
 use crate::wire::memberlist::serf_message_len;
+use crate::wire::message::{Filters, Message, Query, QueryResponse, Relay, SerfMessage, UserEvent};
 
 /// The default size limit of a user event, in bytes.
 pub(crate) const DEFAULT_USER_EVENT: usize = 512;
@@ -118,10 +118,10 @@ pub(crate) const PACKET_OVERHEAD: usize = 64;
 mod tests {
     use super::*;
     use crate::clock::LamportTime;
-    use crate::message::Filters;
-    use crate::query::QueryFlags;
+    use crate::wire::message::Filters;
     use crate::wire::native::append_node_filter;
     use crate::wire::native::append_tag_filter;
+    use crate::wire::query::QueryFlags;
     use alloc::string::ToString;
     use alloc::vec;
     use alloc::vec::Vec;
@@ -200,9 +200,9 @@ mod tests {
     /// Exact for the wire format that needs more bytes.
     #[test]
     fn the_size_check_agrees_with_the_packet_writer() {
-        use crate::message::Message;
-        use crate::message::SerfMessage;
         use crate::wire::memberlist::PacketWriter;
+        use crate::wire::message::Message;
+        use crate::wire::message::SerfMessage;
         let mut filters = Vec::new();
         append_node_filter(&mut filters, ["node-a", "node-b"]);
         filters.extend([1, 99]);

@@ -9,7 +9,6 @@ use core::iter;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::member::{Member, Status};
-use crate::node::Node;
 
 /// Returns the live ones of `members` in the order in which they own `key`.
 ///
@@ -43,19 +42,6 @@ pub fn owners<M: Borrow<Member>, I: IntoIterator<Item = M>>(
     }
     let mut ranking = BinaryHeap::from(candidates);
     iter::from_fn(move || ranking.pop().map(|it| it.member))
-}
-
-impl Node {
-    /// Returns the first `n` [owners](crate::owners) of a key, or all live members if there are fewer.
-    #[must_use]
-    pub fn owners(&self, key: impl AsRef<[u8]>, n: usize) -> Vec<Member> {
-        self.rank(key.as_ref(), n)
-    }
-
-    /// This is not generic, so that it is optimised even if the caller's crate is not, as in its tests.
-    fn rank(&self, key: &[u8], n: usize) -> Vec<Member> {
-        owners(self.members(), key).take(n).collect()
-    }
 }
 
 /// The greater of two candidates is the earlier owner.

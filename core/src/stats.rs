@@ -225,7 +225,7 @@ counters! {
     link_retransmits,
     /// Payloads that were left to repair because a peer did not acknowledge them or its queue was full.
     link_drops,
-    /// Broadcasts that were routed around a relay.
+    /// Broadcasts that were routed around a forwarder in the tree.
     relays_bypassed,
     /// Bytes of summaries, requests and deltas sent for repair.
     repair_bytes_sent,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::LamportTime;
 use crate::member::Name;
-use crate::message;
+use crate::wire::message;
 
 /// An application event that is broadcast to all members. Cheap to clone.
 ///

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::intent::Intent;
 use crate::member::Profile;
-use crate::message::{Alive, RawName};
+use crate::wire::message::{Alive, RawName};
 use crate::wire::native::take_alive;
 
 const LENGTH_BITS: u32 = 9;

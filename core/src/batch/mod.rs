@@ -11,15 +11,15 @@
 //! report that does not come back in a batch goes to another member.
 //!
 //! - `reporter`: sending reports until they come back
-//! - `relay`: broadcasting the reports that this node receives
+//! - `publisher`: broadcasting the reports that this node receives
 //! - `roots`: the choice of the root
 //! - `unsent`, `queue`, `pace`: the updates that wait, and for how long
 //! - `write`, `codec`: the content and the encoding of reports and batches
 
 pub(crate) mod codec;
 mod pace;
+mod publisher;
 mod queue;
-mod relay;
 mod reporter;
 mod roots;
 mod unsent;
@@ -31,8 +31,8 @@ use serde::{Deserialize, Serialize};
 
 use self::codec::Update;
 pub(crate) use self::pace::longest_pause;
+use self::publisher::Publisher;
 pub(crate) use self::queue::Changes;
-use self::relay::Relay;
 use self::reporter::{Reporter, Unreported, busy_time};
 use self::roots::Roots;
 use crate::broadcast::Broadcast;
@@ -73,7 +73,7 @@ pub(crate) fn gossip_reason(members: &Members, cx: &Cx) -> Option<GossipReason> 
     }
 }
 
-/// A node's two roles in spreading updates: it reports its own, and relays those of its peers.
+/// A node's two roles in spreading updates: it reports its own, and publishes those of its peers.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Batcher {
     /// Until then, member checksums may differ only because updates are in flight.
@@ -82,7 +82,7 @@ pub(crate) struct Batcher {
     refuting_until: Instant,
     roots: Roots,
     reporter: Reporter,
-    relay: Relay,
+    publisher: Publisher,
 }
 
 impl Batcher {
@@ -92,7 +92,7 @@ impl Batcher {
         match source {
             Source::Cluster => {}
             Source::Local => self.reporter.push(slot, changes, cx),
-            Source::Report => self.relay.unsent.push(slot, changes, cx),
+            Source::Report => self.publisher.unsent.push(slot, changes, cx),
         }
     }
 
@@ -170,7 +170,7 @@ impl Batcher {
     pub(crate) fn is_unsettled(&self, cx: &Cx) -> bool {
         cx.now < self.unsettled_until
             || !self.reporter.unsent.is_empty()
-            || !self.relay.unsent.is_empty()
+            || !self.publisher.unsent.is_empty()
     }
 
     /// Returns how this node's next update would travel.
@@ -193,7 +193,7 @@ impl Batcher {
 
     /// Drops the updates about a member that is being erased, so that the next owner of its slot inherits none.
     pub(crate) fn forget(&mut self, slot: Slot) {
-        self.relay.unsent.queue.remove(&slot);
+        self.publisher.unsent.queue.remove(&slot);
         for queue in self.reporter.queues_mut() {
             queue.remove(&slot);
         }
@@ -201,7 +201,7 @@ impl Batcher {
 
     /// Returns `true` if all waiting updates are about known members, and a timer will send them.
     pub(crate) fn is_consistent(&self, members: &Members, cx: &Cx) -> bool {
-        let queues = self.reporter.queues().chain([&self.relay.unsent.queue]);
+        let queues = self.reporter.queues().chain([&self.publisher.unsent.queue]);
         let has_timer = cx.timers.is_set(Timer::Batch) || !cx.is_running();
         queues
             .flat_map(|queue| queue.keys())
@@ -212,7 +212,7 @@ impl Batcher {
     pub(crate) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
         self.reporter
             .accusers_mut()
-            .chain(self.relay.accusers_mut())
+            .chain(self.publisher.accusers_mut())
     }
 
     /// Handles [`Timer::Batch`].
@@ -232,7 +232,7 @@ impl Batcher {
                 None => {}
                 Some(Unreported::IsRoot(updates)) => {
                     for (slot, changes) in updates {
-                        self.relay.unsent.push(slot, changes, cx);
+                        self.publisher.unsent.push(slot, changes, cx);
                     }
                 }
                 Some(Unreported::NoRoot(updates)) => {
@@ -245,7 +245,7 @@ impl Batcher {
             }
         }
         self.reporter.watch(tree, cx);
-        if let Some(updates) = self.relay.flush(members, tree, cx) {
+        if let Some(updates) = self.publisher.flush(members, tree, cx) {
             self.unsettle(updates, cx);
         }
     }

@@ -23,8 +23,8 @@ use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::Record;
-use crate::message::{Batch, Payload};
 use crate::time::Instant;
+use crate::wire::message::{Batch, Payload};
 
 /// The responsive roots that get a report. A root does not broadcast what it already knows, so if none of
 /// these does, the cluster has the update.

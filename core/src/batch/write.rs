@@ -8,7 +8,7 @@ use crate::context::Cx;
 use crate::intent::Intent;
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
-use crate::message::{Alive, RawName};
+use crate::wire::message::{Alive, RawName};
 
 /// A batch ends after this many bytes. The rest follows in the next one.
 const MAX_BATCH: usize = 256 << 10;

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
-use crate::message::{HopAck, Message};
+use crate::wire::message::{HopAck, Message};
 
 /// How long an ack waits for data. It is well below the least that a timeout adds to a round trip.
 const ACK_DELAY: Duration = Duration::from_millis(2);

@@ -6,8 +6,8 @@ use super::tree::{self, Child};
 use crate::context::Cx;
 use crate::error::CommandError;
 use crate::membership::Members;
-use crate::message::Payload;
 use crate::stats::QueueStats;
+use crate::wire::message::Payload;
 
 /// Bytes queued for a child above which senders should wait.
 const CONGESTED_BYTES: usize = 32 << 10;
@@ -29,7 +29,7 @@ impl Broadcast {
         self.most_children(is_backlogged) || self.children.iter().any(is_slow_site)
     }
 
-    /// Refuses a new broadcast if the queues are half full. The other half is for relaying.
+    /// Refuses a new broadcast if the queues are half full. The other half is for forwarding.
     pub(crate) fn check_capacity(&self, cx: &Cx) -> Result<(), CommandError> {
         if self.most_children(|link| Some(link.backlog(cx)? > MAX_QUEUED_BYTES / 2)) {
             return Err(CommandError::Overloaded);

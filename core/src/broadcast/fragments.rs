@@ -1,6 +1,6 @@
 //! Fragmentation and reassembly of payloads that are larger than a packet.
 //!
-//! Relays forward each fragment as it arrives, so a large payload is pipelined down the tree.
+//! A forwarder sends on each fragment as it arrives, so a large payload is pipelined down the tree.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::message::{Fragment, Payload};
 use crate::time::Instant;
+use crate::wire::message::{Fragment, Payload};
 
 /// Bytes that an encoded fragment adds to its content.
 const FRAGMENT_OVERHEAD: usize = 18;

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::ring::Sector;
 use crate::action::CommandId;
-use crate::message::{Class, Topic};
 use crate::time::Instant;
+use crate::wire::message::{Class, Topic};
 
 /// The size of a subtree that may be left to repair when there are no links to spare.
 const FEW_MEMBERS: u32 = 64;
@@ -32,8 +32,8 @@ pub(crate) struct Item {
     pub(super) attempts: u8,
     /// The packet that carried it last, once it has been sent.
     pub(super) seq: u32,
-    /// Whether it bypasses a relay.
-    pub(super) is_detour: bool,
+    /// Whether it bypasses a forwarder.
+    pub(super) is_bypass: bool,
     /// Whether its receiver is close on the ring, and so probably on this side of a partition.
     pub(super) is_near: bool,
 }
@@ -52,15 +52,15 @@ impl Item {
             created,
             attempts: 0,
             seq: 0,
-            is_detour: false,
+            is_bypass: false,
             is_near: false,
         }
     }
 
-    /// Returns true for a copy that bypasses a relay and covers few, distant members. Behind a partition there is
+    /// Returns true for a copy that bypasses a forwarder and covers few, distant members. Behind a partition there is
     /// one for every unreachable member.
     pub(super) const fn is_expendable(&self) -> bool {
-        self.is_detour && !self.is_near && self.members < FEW_MEMBERS
+        self.is_bypass && !self.is_near && self.members < FEW_MEMBERS
     }
 
     /// Takes back the range that the peer at `position` has to cover, and returns it.
@@ -76,7 +76,7 @@ impl Item {
             span: 0,
             members: 0,
             attempts: 0,
-            is_detour: true,
+            is_bypass: true,
             ..self.clone()
         };
         self.is_reclaimed = true;

@@ -16,8 +16,8 @@ use super::ring::Sector;
 use crate::context::Cx;
 use crate::context::lag::Allowance;
 use crate::context::peer::Peer;
-use crate::message::{Class, Payload, Topic};
 use crate::time::Instant;
+use crate::wire::message::{Class, Payload, Topic};
 
 /// Bytes that may be queued for a peer.
 pub(super) const MAX_QUEUED_BYTES: usize = 2 << 20;
@@ -37,7 +37,7 @@ const SMALL_PACKET: usize = 400;
 /// Transmissions after which an item is dropped.
 const MAX_ATTEMPTS: u8 = 8;
 
-/// The same for a copy that bypasses a relay. If the fault is local, there is one for every member.
+/// The same for a copy that bypasses a forwarder. If the fault is local, there is one for every member.
 const MAX_BYPASS_ATTEMPTS: u8 = 4;
 
 /// Probe intervals after which an item is dropped.
@@ -252,9 +252,9 @@ impl Link {
     /// Returns when the oldest packet in flight times out.
     pub(super) fn timeout_at(&self, cx: &Cx) -> Option<Instant> {
         let oldest = self.in_flight.front()?;
-        // In a partition, a relay sends directly to hundreds of silent peers with each batch.
+        // In a partition, a forwarder sends directly to hundreds of silent peers with each batch.
         let is_spare = |it: &Item| {
-            it.is_detour && Payload::decode(&it.payload).is_some_and(|it| it.is_batch())
+            it.is_bypass && Payload::decode(&it.payload).is_some_and(|it| it.is_batch())
         };
         if self.is_silent() && self.queue.front().is_some_and(is_spare) {
             return Some(oldest.sent + cx.time_of_probes(1));
@@ -295,7 +295,7 @@ impl Link {
             if item.attempts >= SILENT_TIMEOUTS {
                 reclaimed.extend(item.reclaim(position));
             }
-            let limit = match item.is_detour {
+            let limit = match item.is_bypass {
                 true => MAX_BYPASS_ATTEMPTS,
                 false => MAX_ATTEMPTS,
             };

@@ -20,8 +20,8 @@ use crate::context::outbox::Output;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::member::Name;
-use crate::message::{HopItem, Message, Payload, SerfMessage};
 use crate::time::Instant;
+use crate::wire::message::{HopItem, Message, Payload, SerfMessage};
 use crate::wire::native::{append_item, read_message};
 
 /// Links at once. A node needs a few dozen, and more while it bypasses failed members.
@@ -284,7 +284,7 @@ impl Links {
         }
     }
 
-    /// Handles [`Timer::Link`]. Returns the items that need another relay, and adds to `silent`.
+    /// Handles [`Timer::Link`]. Returns the items that need another forwarder, and adds to `silent`.
     pub(super) fn on_timer(
         &mut self,
         silent: &mut Vec<SilentPeer>,

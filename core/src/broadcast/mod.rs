@@ -43,11 +43,11 @@ use crate::error::CommandError;
 use crate::limits::{MAX_COMMANDS, gossip_len};
 use crate::member::Slot;
 use crate::membership::Members;
-use crate::message::{
-    Class, DirectKind, Fragment, Hop, HopAck, HopItem, Message, Payload, RepairStep, Topic,
-};
 use crate::time::Instant;
 use crate::wire::Wire;
+use crate::wire::message::{
+    Class, DirectKind, Fragment, Hop, HopAck, HopItem, Message, Payload, RepairStep, Topic,
+};
 use crate::wire::native::{Items, append_message};
 
 /// Bytes that a hop adds to each payload, at most.
@@ -190,7 +190,7 @@ impl Broadcast {
                 continue;
             };
             items.push(received);
-            partial |= self.relay(&received, members, cx) < received.members as usize;
+            partial |= self.forward(&received, members, cx) < received.members as usize;
         }
         let ack = HopAck {
             seq: hop.seq,
@@ -209,7 +209,7 @@ impl Broadcast {
     }
 
     /// Forwards an item to its sector, and returns how many members that covers.
-    fn relay(&mut self, received: &HopItem<'_>, members: &Members, cx: &mut Cx) -> usize {
+    fn forward(&mut self, received: &HopItem<'_>, members: &Members, cx: &mut Cx) -> usize {
         let HopItem { span, payload, .. } = *received;
         // Each batch changes the ring, and a leaf should not sort it again just to find no children.
         let is_leaf =

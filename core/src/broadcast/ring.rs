@@ -13,7 +13,7 @@ use crate::member::{ADDRESS_BITS, HOST_BITS, Profile, Slot};
 use crate::membership::table::Table;
 use crate::membership::table::record::{Record, State};
 
-/// Children per node. A relay sends this many times the mean.
+/// Children per node. A forwarder sends this many times the mean.
 const FAN_OUT: usize = 4;
 
 /// A range that covers at most this many regions, or else subnets, gets one child for each.

@@ -28,7 +28,7 @@ const FORWARDED_PAYLOADS: usize = 2048;
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Child {
     pub(super) id: PeerId,
-    /// The region and subnet for which it relays; `None` if it relays for no member.
+    /// The region and subnet for which it forwards; `None` if it forwards for no member.
     pub(super) site: Option<u64>,
 }
 
@@ -67,14 +67,14 @@ pub(super) fn cover(
             span: last.wrapping_sub(child.profile.position),
         };
         let mut copy = item.clone();
-        if relay_delay(child, links, cx).is_some() {
+        if forwarding_delay(child, links, cx).is_some() {
             copy.span = rest.span;
             copy.members = members.len() as u32 - 1;
         } else {
-            copy.is_detour = true;
+            copy.is_bypass = true;
             children.extend(cover(rest, &copy, ring, links, cx));
         }
-        copy.is_near = copy.is_detour && ring.distance(members.start, cx.me) <= NEAR;
+        copy.is_near = copy.is_bypass && ring.distance(members.start, cx.me) <= NEAR;
         // A silent suspect is probably dead, and otherwise recovers by repair.
         let is_silent = || links.get(child.profile.id).is_some_and(Link::is_silent);
         if child.state() == State::Alive || !is_silent() {
@@ -90,16 +90,16 @@ pub(super) fn cover(
     children
 }
 
-/// Returns true if `successor` is a clearly better relay than `child`. Comparing two neighbours
+/// Returns true if `successor` is a clearly better forwarder than `child`. Comparing two neighbours
 /// tells a slow member from a distant one.
 fn is_faster(successor: &Record, child: &Record, links: &Links, cx: &Cx) -> bool {
-    let delay = relay_delay(child, links, cx).unwrap_or(Duration::MAX);
+    let delay = forwarding_delay(child, links, cx).unwrap_or(Duration::MAX);
     let beats = |other| other * SLOW_FACTOR + TIMEOUT_MARGIN < delay;
-    beats(Duration::ZERO) && relay_delay(successor, links, cx).is_some_and(beats)
+    beats(Duration::ZERO) && forwarding_delay(successor, links, cx).is_some_and(beats)
 }
 
-/// Returns the delay of the link to a member; `None` if the member should not relay.
-fn relay_delay(member: &Record, links: &Links, cx: &Cx) -> Option<Duration> {
+/// Returns the delay of the link to a member; `None` if the member should not forward.
+fn forwarding_delay(member: &Record, links: &Links, cx: &Cx) -> Option<Duration> {
     if member.state() != State::Alive {
         return None;
     }

@@ -17,10 +17,11 @@ use super::query::{QueuedQuery, ReplyTo, Response};
 use crate::action::{CommandId, Outcome, StreamId};
 use crate::event::{Event, MemberEvent};
 use crate::member::{Member, Name, Profile, Slot};
-use crate::message::HopAck;
-use crate::query::{Answer, QueryKey, QuerySummary};
+use crate::query::{Answer, QuerySummary};
 use crate::secret::Secret;
 use crate::wire::Wire;
+use crate::wire::message::HopAck;
+use crate::wire::query::QueryKey;
 
 /// A pending action. Large, rare variants are boxed, because every output is moved twice.
 #[derive(Debug, Clone)]

@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::keyring::report::KeyOperation;
 use crate::member::Name;
-use crate::message::{self, Filters, QueryResponse, RawName, SerfMessage};
-use crate::query::{NoAnswer, QueryFlags, QueryKey};
+use crate::query::NoAnswer;
 use crate::secret::Secret;
+use crate::wire::message::{self, Filters, QueryResponse, RawName, SerfMessage};
+use crate::wire::query::{QueryFlags, QueryKey};
 
 /// An owned query, as it is gossiped.
 #[derive(Debug, Clone, Serialize, Deserialize)]

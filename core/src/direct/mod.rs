@@ -33,11 +33,11 @@ use crate::error::{CommandError, SizeError};
 use crate::limits::{MAX_COMMANDS, MAX_MESSAGE};
 use crate::member::Name;
 use crate::membership::Members;
-use crate::message::{self, DirectKind, Payload, StreamMessage};
 use crate::paths::Paths;
 use crate::time::Instant;
 use crate::transport::Transport;
 use crate::transport::streams::Role;
+use crate::wire::message::{self, DirectKind, Payload, StreamMessage};
 
 /// The maximum size of a message on a link. Above this many bytes in flight to a peer, all use streams.
 const LINK_MESSAGE: usize = 16 << 10;

@@ -12,7 +12,7 @@ use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::event::{Event, Request};
 use crate::membership::Members;
-use crate::message::{self, DirectKind};
+use crate::wire::message::{self, DirectKind};
 
 /// Received messages per generation of the duplicate filter.
 const REMEMBERED: usize = 32_768;

@@ -13,7 +13,7 @@ use super::buffer::{self, EventBuffer};
 use super::time_set::TimeSet;
 use crate::clock::LamportTime;
 use crate::limits::MAX_USER_EVENT;
-use crate::repair::reconcile::{Delta, Entry, Request};
+use crate::reconcile::{Delta, Entry, Request};
 use crate::snapshot::GossipCursor;
 use crate::user_event::UserEvent;
 

@@ -32,11 +32,11 @@ use crate::event::Event;
 use crate::limits::check_user_event;
 use crate::membership::bans::Bans;
 use crate::membership::scaling;
-use crate::message::{self, ChainedEvent, Sender};
 use crate::repair::{GAP_TIMEOUT_PROBES, watch_gaps};
 use crate::rng::Rng;
 use crate::time::Instant;
 use crate::user_event::UserEvent;
+use crate::wire::message::{self, ChainedEvent, Sender};
 use crate::wire::native::{self, Items};
 
 /// Bytes of event history for each unit of `event_buffer`.

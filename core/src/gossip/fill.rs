@@ -11,9 +11,9 @@ use crate::context::query::QueuedQuery;
 use crate::member::Name;
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
-use crate::message::{Accusation, Message, RawName, SerfMessage};
 use crate::transport::writer::Writer;
 use crate::user_event::UserEvent;
+use crate::wire::message::{Accusation, Message, RawName, SerfMessage};
 
 /// A lower bound on the encoded size of a message.
 const SHORTEST: usize = 8;

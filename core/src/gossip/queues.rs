@@ -8,10 +8,10 @@ use crate::context::Cx;
 use crate::context::query::QueuedQuery;
 use crate::intent::{Intent, QueuedIntent};
 use crate::member::Name;
-use crate::message::{JoinIntent, LeaveIntent, RawName, SerfMessage};
 use crate::stats::{QueueReport, QueueStats};
 use crate::time::Instant;
 use crate::user_event::UserEvent;
+use crate::wire::message::{JoinIntent, LeaveIntent, RawName, SerfMessage};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Queues {

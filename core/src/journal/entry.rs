@@ -19,13 +19,14 @@ use crate::keyring::report::KeyOperation;
 use crate::keyring::{Key, Keyring};
 use crate::kv::data::{ClusterState, NodeState, StateScope, StateWrites};
 use crate::member::{InvalidName, Name, Versions};
-use crate::message::DirectKind;
 use crate::push_pull::redial::Seeds;
-use crate::query::{NoAnswer, QueryKey, QueryParams};
+use crate::query::{NoAnswer, QueryParams};
 use crate::snapshot::{EventCursors, State};
 use crate::tags::Tags;
 use crate::time::Instant;
 use crate::wire::label::LabelTooLong;
+use crate::wire::message::DirectKind;
+use crate::wire::query::QueryKey;
 use crate::wire::seal;
 
 /// One entry of a journal.

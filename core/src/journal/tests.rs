@@ -13,8 +13,9 @@ use crate::action::{Action, StreamFailure};
 use crate::config::{Config, Identity, Params};
 use crate::member::Name;
 use crate::node::Node;
-use crate::query::{NoAnswer, QueryKey, QueryParams};
+use crate::query::{NoAnswer, QueryParams};
 use crate::time::Instant;
+use crate::wire::query::QueryKey;
 
 fn start() -> Start {
     let identity = Identity::new(Name::new("a").unwrap(), "10.0.0.1:7946".parse().unwrap());

@@ -15,9 +15,9 @@ use crate::error::CommandError;
 use crate::event::Event;
 use crate::member::Name;
 use crate::membership::Members;
-use crate::message::RawName;
-use crate::repair::reconcile::{Delta, Entry, Request};
+use crate::reconcile::{Delta, Entry, Request};
 use crate::time::Instant;
+use crate::wire::message::RawName;
 use crate::wire::native::{Items, append_item};
 
 /// Tombstones do not expire, so a node may be offline for any time. Only their number is limited.

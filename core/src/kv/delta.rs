@@ -15,10 +15,10 @@ use crate::clock::LamportTime;
 use crate::context::Cx;
 use crate::member::Slot;
 use crate::membership::Members;
-use crate::message::StateDelta;
-use crate::repair::reconcile::{Delta, Entry, Request};
+use crate::reconcile::{Delta, Entry, Request};
 use crate::repair::watch_gaps;
 use crate::time::Instant;
+use crate::wire::message::StateDelta;
 use crate::wire::native::append_item;
 
 /// The size limit of buffered out-of-order changes, in bytes. Repair recovers any that do not fit.

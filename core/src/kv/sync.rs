@@ -12,8 +12,8 @@ use crate::clock::LamportTime;
 use crate::context::Cx;
 use crate::member::Name;
 use crate::membership::Members;
-use crate::message::RawName;
-use crate::repair::reconcile::{Delta, Entry, Request};
+use crate::reconcile::{Delta, Entry, Request};
+use crate::wire::message::RawName;
 use crate::wire::native::{self, Items};
 
 #[derive(Default, Serialize, Deserialize)]

@@ -18,9 +18,9 @@ use crate::context::timers::Timer;
 use crate::limits::user_event_fits;
 use crate::member::Profile;
 use crate::membership::{Members, scaling};
-use crate::message::{Message, SerfMessage, StateChange, StateDelta};
 use crate::time::Instant;
 use crate::transport::streams::{Purpose, Streams};
+use crate::wire::message::{Message, SerfMessage, StateChange, StateDelta};
 use crate::wire::native::Items;
 
 /// Bounds on how many legacy members one gateway serves.

@@ -8,9 +8,9 @@ use crate::context::Cx;
 use crate::kv::States;
 use crate::member::name_hash;
 use crate::membership::Members;
-use crate::message::{RawName, StateDelta, StateDigest, StateVersion};
-use crate::repair::reconcile::{Delta, Entry, Request};
+use crate::reconcile::{Delta, Entry, Request};
 use crate::transport::streams::Streams;
+use crate::wire::message::{RawName, StateDelta, StateDigest, StateVersion};
 use crate::wire::native::Items;
 
 /// Bytes of a list on a stream. The rest follows with the next fetch.

@@ -1,6 +1,6 @@
 //! The mechanisms that only legacy members need: HashiCorp's agents, and releases without the tree.
 //!
-//! Legacy members send by gossip, which all nodes relay. They receive tree broadcasts from a
+//! Legacy members send by gossip, which all nodes rebroadcast. They receive tree broadcasts from a
 //! gateway, and repair by full push/pull. This module aims to be correct, not fast. Other parts
 //! only ask whether a peer is legacy.
 //!
@@ -22,10 +22,10 @@ pub(crate) use self::kv::{answer_versions, write_versions};
 use crate::context::Cx;
 use crate::events::buffer::EventBuffer;
 use crate::membership::Members;
-use crate::message::{Digest, EventOffer, RawName};
 use crate::time::Instant;
 use crate::transport::streams::{Purpose, Streams};
 use crate::wire::Wire;
+use crate::wire::message::{Digest, EventOffer, RawName};
 
 /// Probe intervals between two push/pulls for differing members.
 const MEMBER_SYNC_PROBES: u32 = 4;

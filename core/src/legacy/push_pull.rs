@@ -9,10 +9,10 @@ use crate::events::buffer::message_hash;
 use crate::member::Status;
 use crate::membership::Members;
 use crate::membership::table::record::sync_state;
-use crate::message::{Clocks, MemberTime, StateEntry, Sync};
 use crate::push_pull::write::{STATE_BUDGET, member_budget};
 use crate::wire::Wire;
 use crate::wire::memberlist::{self, Compressor};
+use crate::wire::message::{Clocks, MemberTime, StateEntry, Sync};
 
 /// Writes all members, followed by Serf's `state`.
 pub(crate) fn write_memberlist_sync(

@@ -1,8 +1,8 @@
 //! Writes a profile in memberlist's format. The codec itself knows only messages.
 
 use super::Profile;
-use crate::message::{Alive, Message, SyncState};
 use crate::wire::memberlist::{PacketWriter, SyncWriter};
+use crate::wire::message::{Alive, Message, SyncState};
 
 impl PacketWriter<'_> {
     /// Like [`push`](Self::push), for a member's alive message.

@@ -11,7 +11,7 @@ use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::event::Cause;
 use crate::member::{Name, Slot};
-use crate::message::{Accusation, RawName};
+use crate::wire::message::{Accusation, RawName};
 
 /// A member that did not answer a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

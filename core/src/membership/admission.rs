@@ -23,10 +23,10 @@ use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::event::Event;
 use crate::member::Name;
-use crate::message::{Accusation, Alive, RawName, Sync, SyncEntry, SyncState};
 use crate::time::Instant;
 use crate::transport::exchange::NOT_ADMITTED;
 use crate::wire::Wire;
+use crate::wire::message::{Accusation, Alive, RawName, Sync, SyncEntry, SyncState};
 
 /// The time for which a refusal is cached.
 const REFUSED_FOR: Duration = Duration::from_secs(60);

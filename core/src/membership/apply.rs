@@ -7,8 +7,8 @@ use super::{Change, Members, Transition};
 use crate::context::Cx;
 use crate::event::{Cause, Exclusion};
 use crate::member::{Name, Slot, Status, Versions};
-use crate::message::Alive;
 use crate::tags::META_LIMIT;
+use crate::wire::message::Alive;
 use crate::wire::run_id;
 
 /// The largest plausible step of an incarnation. Incarnations grow by one, so a larger step is

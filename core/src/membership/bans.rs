@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::{Members, same_endpoint};
 use crate::context::Cx;
 use crate::member::{Name, Slot};
-use crate::message::{RawName, StreamMessage, SyncState};
+use crate::wire::message::{RawName, StreamMessage, SyncState};
 use crate::wire::{Wire, memberlist, native};
 
 /// The banned names, each with its last known address.

@@ -13,8 +13,8 @@ use crate::clock::LamportTime;
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::member::Slot;
-use crate::message::{Alive, SyncEntry, SyncState};
-use crate::repair::reconcile::{Delta, Entry, Request, Version};
+use crate::reconcile::{Delta, Entry, Request, Version};
+use crate::wire::message::{Alive, SyncEntry, SyncState};
 
 /// One item of a delta.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

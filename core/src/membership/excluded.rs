@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::{Members, same_endpoint};
 use crate::context::Cx;
 use crate::event::{Event, Exclusion};
-use crate::message::Alive;
 use crate::time::Instant;
+use crate::wire::message::Alive;
 
 /// The minimum interval between reports about one member.
 const REPORT_INTERVAL: Duration = Duration::from_secs(3600);

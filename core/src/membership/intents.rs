@@ -7,7 +7,7 @@ use crate::context::Cx;
 use crate::event::Cause;
 use crate::intent::Intent;
 use crate::member::{Name, Slot};
-use crate::message::{LeaveIntent, Message, RawName, SerfMessage};
+use crate::wire::message::{LeaveIntent, Message, RawName, SerfMessage};
 
 /// The result of applying an intent.
 #[derive(Debug)]

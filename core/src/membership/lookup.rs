@@ -9,7 +9,7 @@ use crate::context::dest::Dest;
 use crate::context::outbox::Output;
 use crate::event::{Cause, MemberEvent, MemberEventKind};
 use crate::member::{Profile, Slot};
-use crate::message::{RawName, Sync, SyncEntry};
+use crate::wire::message::{RawName, Sync, SyncEntry};
 use crate::wire::{Wire, memberlist, native};
 
 impl Cx {

@@ -58,8 +58,8 @@ use crate::context::timers::Timer;
 use crate::event::Cause;
 use crate::intent::Intent;
 use crate::member::{Name, Profile, Slot, Status};
-use crate::message::{Alive, RawName};
 use crate::time::Instant;
+use crate::wire::message::{Alive, RawName};
 
 /// The maximum number of buffered intents about unknown members.
 const MAX_INTENTS: usize = 4096;
@@ -333,7 +333,7 @@ mod tests {
     use crate::Config;
     use crate::Versions;
     use crate::membership::suspicion::verify::Expiry;
-    use crate::message::Accusation;
+    use crate::wire::message::Accusation;
 
     #[test]
     fn an_update_changes_the_local_view_once() {

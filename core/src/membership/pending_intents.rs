@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::intent::Intent;
 use crate::member::Name;
-use crate::message::RawName;
 use crate::time::Instant;
+use crate::wire::message::RawName;
 
 /// How long an intent waits for its member.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5 * 60);

@@ -4,15 +4,14 @@
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::mem::take;
 use core::net::SocketAddr;
 
 use super::table::record::{Record, State};
 use super::{Members, Transition};
 use crate::context::Cx;
 use crate::member::{Name, Profile, Slot, Versions};
-use crate::message::{Alive, RawName, SyncEntry};
 use crate::snapshot::State as Snapshot;
+use crate::wire::message::{Alive, RawName, SyncEntry};
 
 /// The metadata of a member without tags. Empty metadata would mean an empty `role` tag.
 const NO_TAGS: [u8; 2] = [0xff, 0x80];
@@ -76,13 +75,19 @@ impl Members {
         let mut names = entries.map(|it| it.alive.name).peekable();
         // A node that is among its own seeds reaches itself. Unless it is named, a sender comes first.
         let sender = sender.or(names.peek().copied());
-        let is_first = sender.is_some_and(|it| it != cx.name) && take(&mut self.unconfirmed);
-        if !is_first || known <= self.table.len() / 2 {
+        if !self.unconfirmed || sender.is_none_or(|it| it == cx.name) {
+            return Vec::new();
+        }
+        self.unconfirmed = false;
+        if known <= self.table.len() / 2 {
             return Vec::new();
         }
         let listed: BTreeSet<Slot> = names.filter_map(|it| self.table.find(it)).collect();
-        let restored = self.table.iter().filter(|it| it.1.incarnation == 0);
-        let failed = restored.filter(|it| it.1.state() == State::Dead);
-        Vec::from_iter(failed.map(|it| it.0).filter(|it| !listed.contains(it)))
+        self.table
+            .iter()
+            .filter(|(_, record)| record.incarnation == 0 && record.state() == State::Dead)
+            .map(|(slot, _)| slot)
+            .filter(|slot| !listed.contains(slot))
+            .collect()
     }
 }

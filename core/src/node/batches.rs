@@ -15,8 +15,8 @@ use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::suspicion::verdicts::Verdict;
 use crate::membership::table::Table;
 use crate::membership::table::record::{Record, State};
-use crate::message::{Accusation, Alive, Batch, RawName};
 use crate::wire::Wire;
+use crate::wire::message::{Accusation, Alive, Batch, RawName};
 
 /// The usual size of a suspicion in an outage, in bytes.
 const USUAL_UPDATE: usize = 5;
@@ -53,7 +53,7 @@ impl Cursor {
 }
 
 impl Node {
-    /// Applies a report or a batch, which the peer at `from` has sent or relayed.
+    /// Applies a report or a batch, which the peer at `from` has sent or forwarded.
     pub(super) fn on_batch(&mut self, batch: &Batch<'_>, from: SocketAddr) {
         if self.cx.predates_batches {
             return;
@@ -151,7 +151,7 @@ impl Node {
                         let by = self.members.accuser(accuser, &self.cx);
                         self.on_batched_suspect(peer, incarnation, by);
                     }
-                    // A root times what it relays, in case the prober stops or is of version 0.1.3.
+                    // A root times what it publishes, in case the prober stops or is of version 0.1.3.
                     _ => self.on_suspect(&accusation(incarnation, accuser), source),
                 }
             }
@@ -174,7 +174,7 @@ impl Node {
         }
     }
 
-    /// Returns `true` for the report of a member of the other side, while this side still refutes. As a relay, that
+    /// Returns `true` for the report of a member of the other side, while this side still refutes. As a root, that
     /// member would carry these batches to a part of its own side, and repair would have to even that out.
     fn is_early_return(&self, slot: Slot, source: Source) -> bool {
         source == Source::Report

@@ -15,9 +15,9 @@ use crate::member::{Slot, Status};
 use crate::membership::Source;
 use crate::membership::table::record::State;
 use crate::membership::{Change, Novelty};
-use crate::message::{self, Alive, Message, Payload, SerfMessage, StateDelta};
 use crate::transport::exchange::Closed;
 use crate::transport::streams::Role;
+use crate::wire::message::{self, Alive, Message, Payload, SerfMessage, StateDelta};
 
 impl Node {
     /// Passes a change on to peers, and reports it to the application.

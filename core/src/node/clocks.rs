@@ -2,9 +2,9 @@
 
 use super::Node;
 use crate::clock::{LamportClock, LamportTime};
-use crate::message::Clocks;
 use crate::push_pull::arrival::Arrival;
 use crate::snapshot::State as Snapshot;
+use crate::wire::message::Clocks;
 
 impl Node {
     pub(super) fn clock_times(&self) -> Clocks {

@@ -22,11 +22,12 @@ use crate::member::{Name, Profile};
 use crate::membership::admission::Waiting;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::State;
-use crate::message::{Message, Payload, Sender, SerfMessage};
 use crate::queries::responder::RespondError;
-use crate::query::{NoAnswer, QueryKey, QueryParams};
+use crate::query::{NoAnswer, QueryParams};
 use crate::tags::{self, Tags};
 use crate::time::Instant;
+use crate::wire::message::{Message, Payload, Sender, SerfMessage};
+use crate::wire::query::QueryKey;
 
 impl Node {
     /// Replaces this node's tags and broadcasts the change. Completes with
@@ -423,7 +424,7 @@ impl Node {
     ///
     /// A banned member is reported as left and then as reaped, with [`Cause::Banned`]. Its
     /// announcements, datagrams and joins are refused, and so are its events and queries if another
-    /// node relays them. Bans are neither broadcast nor stored: set them on every node.
+    /// node forwards them. Bans are neither broadcast nor stored: set them on every node.
     pub fn set_bans(&mut self, names: &[Name], now: Instant) {
         self.begin_input(now, || Input::SetBans(Cow::Borrowed(names)));
         self.ban(names, BTreeMap::new());

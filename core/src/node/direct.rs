@@ -11,10 +11,10 @@ use crate::context::peer::Peer;
 use crate::error::CommandError;
 use crate::event::Request;
 use crate::journal::Input;
-use crate::message::{Direct, DirectKind, Payload};
 use crate::time::Instant;
 use crate::transport::exchange::Closed;
 use crate::transport::kept::{KEPT, may_keep};
+use crate::wire::message::{Direct, DirectKind, Payload};
 
 impl Node {
     /// Sends a direct message to one member, which delivers it once as

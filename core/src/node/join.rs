@@ -10,7 +10,6 @@ use crate::action::{CommandId, StreamFailure};
 use crate::error::CommandError;
 use crate::journal::Input;
 use crate::member::{Name, Status};
-use crate::message::Ping;
 use crate::push_pull::identify;
 use crate::push_pull::join::JoinMode;
 use crate::push_pull::redial::{Seeds, max_exchanges};
@@ -18,6 +17,7 @@ use crate::snapshot::{EventCursors, State as Snapshot};
 use crate::time::Instant;
 use crate::transport::streams::{Purpose, Role};
 use crate::wire::Wire;
+use crate::wire::message::Ping;
 
 impl Node {
     /// Joins a cluster by a push/pull with each of `seeds`. Completes with

@@ -25,8 +25,8 @@ use crate::membership::IntentOutcome;
 use crate::membership::Source;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::Record;
-use crate::message::{MemberTime, RawName};
 use crate::time::Instant;
+use crate::wire::message::{MemberTime, RawName};
 
 /// The leave in progress.
 #[derive(Debug, Clone, Serialize, Deserialize)]

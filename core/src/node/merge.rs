@@ -13,10 +13,10 @@ use crate::membership::Source;
 use crate::membership::lookup::sync_entries;
 use crate::membership::same_endpoint;
 use crate::membership::table::record::{Record, State};
-use crate::message::{Accusation, StateEntry, Sync, SyncEntry, SyncState, Topic};
 use crate::push_pull::arrival::{Arrival, Contact};
 use crate::push_pull::identify;
 use crate::transport::streams::Purpose;
+use crate::wire::message::{Accusation, StateEntry, Sync, SyncEntry, SyncState, Topic};
 use crate::wire::{Wire, memberlist, native};
 
 /// The minimum size of a push/pull entry in either wire format, in bytes.

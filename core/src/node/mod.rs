@@ -37,6 +37,7 @@ mod receive;
 mod repair;
 mod replay;
 mod replication;
+mod start;
 #[cfg(test)]
 mod tests;
 mod tick;

@@ -17,13 +17,13 @@ use crate::gossip::accusation;
 use crate::legacy::push_pull::{write_memberlist_state, write_memberlist_sync};
 use crate::legacy::write_versions;
 use crate::limits::RESPONSE_PACKET;
-use crate::message::{
-    Ack, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage, StreamMessage,
-};
 use crate::packet::{Fill, Packer, Routing};
 use crate::push_pull::write::{can_repair_with, list_budget, write_state, write_sync};
 use crate::queries::respond::relayed;
 use crate::time::Instant;
+use crate::wire::message::{
+    Ack, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage, StreamMessage,
+};
 
 use crate::wire::{Wire, memberlist, native};
 

@@ -16,10 +16,6 @@ use crate::legacy::push_pull::listed_events;
 use crate::legacy::{Legacy, answer_versions};
 use crate::membership::Source;
 use crate::membership::same_endpoint;
-use crate::message::{
-    Ack, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage, StateDelta,
-    StreamMessage,
-};
 use crate::probe::{self, Acked};
 use crate::push_pull::identify;
 use crate::push_pull::write::is_brief;
@@ -31,6 +27,10 @@ use crate::transport::kept::KEPT;
 use crate::transport::streams::{IDENTIFY_SEQ, Purpose, Role};
 use crate::wire::Wire;
 use crate::wire::memberlist::{self, Unpacker};
+use crate::wire::message::{
+    Ack, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage, StateDelta,
+    StreamMessage,
+};
 use crate::wire::native::{self, MessageError, read_message, read_packet};
 
 impl Node {
@@ -263,7 +263,7 @@ impl Node {
         }
         let notify = self.members.name_if_departed(ping.source_name, &self.cx);
         let to = given_or(ping.source, from);
-        // A namesake pings during its vote. This node's checksums may match all others, and show nothing.
+        // A ping in this node's name from another address reveals a name conflict. The checksums need not show it.
         if ping.source_name == self.cx.name && !same_endpoint(to, self.cx.addr) {
             self.on_claimed(self.cx.me, to);
         }

@@ -6,9 +6,9 @@ use super::Node;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::membership::table::record::{Record, State};
-use crate::message::{Checksums, Payload, RepairMessage, RepairStep, SyncExtension, Topic};
-use crate::repair::reconcile::{Request, summarize};
+use crate::reconcile::{Request, summarize};
 use crate::repair::{Applied, GAP_TIMEOUT_PROBES, MAX_BUDGET, gap_delay, watch_gaps};
+use crate::wire::message::{Checksums, Payload, RepairMessage, RepairStep, SyncExtension, Topic};
 use crate::wire::native::Items;
 
 impl Node {

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use super::Node;
 use crate::keyring::report::KeyOperation;
-use crate::message::{Class, Fragment, Hop, Message, Payload, SerfMessage};
+use crate::wire::message::{Class, Fragment, Hop, Message, Payload, SerfMessage};
 
 impl Node {
     #[inline(never)]

@@ -233,7 +233,8 @@ impl Node {
         }
         self.broadcast.reap(&self.cx);
         self.cx.reap_timed_pings();
-        // The sender may be gone. Only at a node that has skipped a past can an empty time be no loss.
+        // A Lamport time without an event counts as a lost event, whose sender may be gone. The exception is a
+        // cluster without gossiped events that this node joined without replay: the time may precede its join.
         let table = self.members.table();
         if table.legacy() > 0 || !self.sends_by_tree() || self.events.joined_at.is_none() {
             self.events.expire_gossip(table.live(), &mut self.cx);

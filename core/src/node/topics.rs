@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use super::Node;
 use crate::events::Past;
 use crate::membership::{MemberItem, Source};
-use crate::message::{Checksums, StateDelta, Topic};
-use crate::repair::reconcile::{Delta, Entry, Request};
+use crate::reconcile::{Delta, Entry, Request};
+use crate::wire::message::{Checksums, StateDelta, Topic};
 use crate::wire::native::Items;
 
 /// The bits of a checksum that are sent: a varint of four bytes.

@@ -7,7 +7,7 @@ use crate::intent::QueuedIntent;
 use crate::member::Slot;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::{Change, Novelty, Source};
-use crate::message::{Accusation, Alive, Message, RawName};
+use crate::wire::message::{Accusation, Alive, Message, RawName};
 
 impl Node {
     #[inline(always)]

@@ -14,9 +14,10 @@ use crate::keyring::Keyring;
 use crate::kv::data::{ClusterState, NodeState};
 use crate::member::{Member, Name};
 use crate::membership::table::record::Record;
-use crate::message::Payload;
+use crate::ownership::owners;
 use crate::reachability::Reachability;
 use crate::stats::{Counters, QueueReport};
+use crate::wire::message::Payload;
 
 impl Node {
     /// Returns all known members of any status, including this node. The order is unspecified but
@@ -36,6 +37,17 @@ impl Node {
         let wires = self.cx.params.wires;
         let records = self.members.table().iter();
         records.map(move |(_, record)| record.to_member(wires))
+    }
+
+    /// Returns the first `n` [owners](crate::owners) of a key, or all live members if there are fewer.
+    #[must_use]
+    pub fn owners(&self, key: impl AsRef<[u8]>, n: usize) -> Vec<Member> {
+        self.rank(key.as_ref(), n)
+    }
+
+    /// This is not generic, so that it is optimised even if the caller's crate is not, as in its tests.
+    fn rank(&self, key: &[u8], n: usize) -> Vec<Member> {
+        owners(self.members(), key).take(n).collect()
     }
 
     /// Returns the member with this name, if it is known.

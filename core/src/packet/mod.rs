@@ -14,11 +14,11 @@ use crate::limits::RESPONSE_PACKET;
 use crate::member::{Name, Profile, Slot};
 use crate::membership::Members;
 use crate::membership::table::record::State;
-use crate::message::{Accusation, Ack, Checksums, Hop, Message, Ping, StateDigest};
 use crate::paths::Paths;
 use crate::queries::Queries;
 use crate::transport::Transport;
 use crate::transport::writer::Writer;
+use crate::wire::message::{Accusation, Ack, Checksums, Hop, Message, Ping, StateDigest};
 use crate::wire::{Wire, memberlist, native};
 
 /// The parts that contribute to a datagram, borrowed while one is written.

@@ -32,9 +32,9 @@ use crate::context::Cx;
 use crate::member::release::{self, Release};
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
-use crate::message::Endpoint;
 use crate::reachability::Detour;
 use crate::time::Instant;
+use crate::wire::message::Endpoint;
 
 /// The first release that understands path messages.
 const PATHS_SINCE: Release = [0, 1, 5];

@@ -8,7 +8,7 @@ use crate::context::Cx;
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
-use crate::message::{Endpoint, Fragment, Leg, PathBody, PathMessage};
+use crate::wire::message::{Endpoint, Fragment, Leg, PathBody, PathMessage};
 
 /// What relaying counts for. A node relays at most 10,000 datagrams or 4 MB per second.
 const TIME_PER_DATAGRAM: Duration = Duration::from_micros(100);

@@ -17,8 +17,8 @@ use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::order::Order;
 use crate::membership::table::record::State;
-use crate::message::PathBody;
 use crate::time::Instant;
+use crate::wire::message::PathBody;
 
 /// The rounds of a search. Each waits twice as long as the one before.
 const ROUNDS: u32 = 5;

@@ -12,8 +12,8 @@ use crate::context::outbox::{Carrier, Output};
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::membership::table::record::Record;
-use crate::message::{Fragment, Leg, PathBody, PathMessage};
 use crate::wire::Wire;
+use crate::wire::message::{Fragment, Leg, PathBody, PathMessage};
 
 /// Bytes that a leg adds to a datagram or a fragment of one, at most, without its two names.
 const LEG_OVERHEAD: usize = 48;

@@ -12,11 +12,11 @@ use crate::context::outbox::Output;
 use crate::context::timers::Timer;
 use crate::member::Name;
 use crate::membership::Members;
-use crate::message::IndirectPing;
 use crate::time::Instant;
 use crate::transport::Transport;
 use crate::transport::streams::Role;
 use crate::wire::Wire;
+use crate::wire::message::IndirectPing;
 
 /// An indirect probe in flight for a peer.
 #[derive(Debug, Clone, Serialize, Deserialize)]

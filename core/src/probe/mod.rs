@@ -62,7 +62,7 @@ const NACK_SINCE: u8 = 4;
 const STREAM_PING_SINCE: u8 = 3;
 
 /// Refused connections count only if at least this many helpers were asked, and all were refused.
-const WITNESSES: usize = 2;
+const MIN_REFUSALS: usize = 2;
 
 /// The failure detector.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -358,7 +358,7 @@ impl Detector {
         if probe.nacks == 0 {
             self.begin_census(members, cx);
         }
-        let refused = probe.refused.len() >= WITNESSES.max(probe.witnesses.into());
+        let refused = probe.refused.len() >= MIN_REFUSALS.max(probe.witnesses.into());
         cx.counters.refused_probes += u64::from(refused);
         // A refused connection or a claim from another address shows that this is no pause. The cluster
         // also has to see all members behind a firewall, or one of them would look like an isolated crash.

@@ -10,9 +10,9 @@ use super::Detector;
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::membership::Members;
-use crate::message::Accusation;
 use crate::time::Instant;
 use crate::wire::Wire;
+use crate::wire::message::Accusation;
 
 /// Replies per gossip interval, as a multiple of `gossip_nodes`.
 const REPLIES_PER_GOSSIP_NODE: u8 = 4;

@@ -9,9 +9,9 @@ use crate::clock::LamportTime;
 use crate::context::Cx;
 use crate::events::{Events, Past};
 use crate::membership::Members;
-use crate::message::{RawName, SyncExtension};
 use crate::time::Instant;
 use crate::transport::streams::Streams;
+use crate::wire::message::{RawName, SyncExtension};
 
 /// Describes whether a push/pull is this node's first contact with a cluster.
 #[derive(Debug, Clone, Copy)]

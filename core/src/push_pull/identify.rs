@@ -16,10 +16,10 @@ use crate::member::Name;
 use crate::membership::lookup::sync_entries;
 use crate::membership::table::record::Record;
 use crate::membership::{Members, same_endpoint};
-use crate::message::{Ping, RawName, Sync, SyncEntry};
 use crate::rng::Rng;
 use crate::transport::streams::{IDENTIFY_SEQ, Purpose, Role};
 use crate::wire::Wire;
+use crate::wire::message::{Ping, RawName, Sync, SyncEntry};
 use crate::wire::native::{Items, append_item};
 use crate::wire::run_id;
 

@@ -30,10 +30,10 @@ use crate::member::Slot;
 use crate::membership::order::Order;
 use crate::membership::table::record::{Record, State};
 use crate::membership::{Members, same_endpoint, scaling};
-use crate::message::RawName;
 use crate::rng::{Purpose, Rng};
 use crate::time::{Instant, nanos};
 use crate::wire::Wire;
+use crate::wire::message::RawName;
 
 /// The joins, the redials and the schedule of periodic push/pulls.
 #[derive(Debug, Clone, Serialize, Deserialize)]

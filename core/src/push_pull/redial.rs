@@ -21,10 +21,10 @@ use crate::event::Event;
 use crate::member::{Name, Status};
 use crate::membership::table::record::Record;
 use crate::membership::{Members, same_endpoint};
-use crate::message::Ping;
 use crate::time::{Instant, nanos};
 use crate::transport::streams::{Purpose, Role, Streams};
 use crate::wire::Wire;
+use crate::wire::message::Ping;
 
 /// A node's turns per `reconnect_interval`, in a cluster of at most [`ACTIVE_NODES`].
 const TURNS_PER_INTERVAL: u32 = 6;

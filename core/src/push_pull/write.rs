@@ -9,8 +9,8 @@ use crate::events::Events;
 use crate::member::VersionRange;
 use crate::membership::table::record::{State, sync_state};
 use crate::membership::{Members, same_endpoint};
-use crate::message::{Checksums, Clocks, Sync, SyncExtension};
-use crate::repair::reconcile::{Delta, Request};
+use crate::reconcile::{Delta, Request};
+use crate::wire::message::{Checksums, Clocks, Sync, SyncExtension};
 use crate::wire::{Wire, native};
 
 /// An upper bound on the headers, seal and label of a push/pull.

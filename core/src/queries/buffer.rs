@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::LamportTime;
 use crate::clock::window::{Refused, Window};
-use crate::query::QueryKey;
+use crate::wire::query::QueryKey;
 
 /// The maximum number of stored queries. A flood of distinct times raises the minimum time, and a
 /// flood of one time is refused.

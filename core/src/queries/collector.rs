@@ -12,9 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::CommandError;
 use crate::member::Name;
-use crate::message::QueryResponse;
-use crate::query::{Answer, NoAnswer, QueryFlags, QueryKey, QuerySummary};
+use crate::query::{Answer, NoAnswer, QuerySummary};
 use crate::time::Instant;
+use crate::wire::message::QueryResponse;
+use crate::wire::query::{QueryFlags, QueryKey};
 
 /// The maximum number of local queries in flight.
 pub(crate) const MAX_OPEN: usize = 1024;
@@ -226,7 +227,7 @@ impl Bounds {
 mod tests {
     use super::*;
     use crate::clock::LamportTime;
-    use crate::query::QueryFlags;
+    use crate::wire::query::QueryFlags;
     use alloc::format;
 
     const BOUNDS: Bounds = Bounds {

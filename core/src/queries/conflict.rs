@@ -16,10 +16,11 @@ use crate::context::query::QueuedQuery;
 use crate::event::Event;
 use crate::member::Status;
 use crate::membership::{Members, same_endpoint};
-use crate::message::{self, RawName};
-use crate::query::{Answer, QueryKey, QueryParams};
+use crate::query::{Answer, QueryParams};
 use crate::wire::Wire;
 use crate::wire::memberlist::{MemberRecord, read_conflict_response, write_conflict_response};
+use crate::wire::message::{self, RawName};
+use crate::wire::query::QueryKey;
 
 /// A vote on this node's name.
 #[derive(Debug, Clone, Serialize, Deserialize)]

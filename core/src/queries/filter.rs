@@ -8,9 +8,9 @@ use regex::Regex;
 
 use super::pattern;
 use crate::member::{Name, Profile};
-use crate::message::{Filter, Filters};
 use crate::query::QueryParams;
 use crate::tags::{self, Tags};
+use crate::wire::message::{Filter, Filters};
 
 /// The maximum number of filters. A query with more matches no node.
 pub(crate) const MAX_FILTERS: usize = 16;

@@ -20,12 +20,13 @@ use crate::event::Event;
 use crate::keyring::report::{KeyOperation, KeyReport};
 use crate::keyring::{Key, Keyring, KeyringError};
 use crate::member::Name;
-use crate::message;
-use crate::query::{Answer, QueryKey, QueryParams};
+use crate::query::{Answer, QueryParams};
 use crate::time::Instant;
 use crate::wire::memberlist::{
     KeyRequest, read_key_request, read_key_response, write_key_request, write_key_response,
 };
+use crate::wire::message;
+use crate::wire::query::QueryKey;
 
 /// The length to which a member's message is truncated, in bytes.
 const MAX_MESSAGE: usize = 256;

@@ -41,14 +41,13 @@ use crate::keyring::report::KeyOperation;
 use crate::limits::{PACKET_OVERHEAD, check_query, query_fits};
 use crate::member::Versions;
 use crate::membership::Members;
-use crate::message::{self, Filters, QueryResponse};
-use crate::query::{
-    Answer, INTERNAL_PREFIX, QueryFlags, QueryKey, QueryParams, TIMEOUT_MULT, default_timeout,
-};
+use crate::query::{Answer, INTERNAL_PREFIX, QueryParams, TIMEOUT_MULT, default_timeout};
 use crate::rng::{Purpose, Rng};
 use crate::time::Instant;
 use crate::transport::envelope::Envelope;
 use crate::wire::Wire;
+use crate::wire::message::{self, Filters, QueryResponse};
+use crate::wire::query::{QueryFlags, QueryKey};
 
 /// The queries that a node has sent and received.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -207,7 +206,8 @@ impl QueryHandler<'_> {
 
     /// Handles a query unless it is a duplicate. Returns the message to broadcast.
     fn take_query(&mut self, query: &message::Query<'_>) -> Option<QueuedQuery> {
-        // The window follows the queries themselves: a probe can move the clock ahead of a backlog.
+        // The window of recent queries moves with their own times, not with the clock. A probe can advance the
+        // clock past queries that are still on their way, which would then be dropped as too old.
         if let Err(refused) = self.state.buffer.insert(query.key(), query.ltime.after(1)) {
             let counter = match refused {
                 Refused::Duplicate => &mut self.cx.counters.duplicate_queries,

@@ -16,8 +16,9 @@ use crate::limits::{
 };
 use crate::membership::order::Order;
 use crate::membership::table::record::State;
-use crate::message::{Message, QueryResponse, RawName, Relay, SerfMessage};
-use crate::query::{NoAnswer, QueryFlags, QueryKey};
+use crate::query::NoAnswer;
+use crate::wire::message::{Message, QueryResponse, RawName, Relay, SerfMessage};
+use crate::wire::query::{QueryFlags, QueryKey};
 use crate::wire::{Wire, memberlist, native};
 
 /// The first gossip protocol version that supports relaying.

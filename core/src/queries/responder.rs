@@ -7,9 +7,10 @@ use serde::{Deserialize, Serialize};
 use crate::context::query::ReplyTo;
 use crate::error::SizeError;
 use crate::member::Name;
-use crate::message;
-use crate::query::{Query, QueryFlags, QueryKey};
+use crate::query::Query;
 use crate::time::Instant;
+use crate::wire::message;
+use crate::wire::query::{QueryFlags, QueryKey};
 
 /// The maximum number of open queries. Beyond it, the one with the lowest Lamport time expires.
 pub(crate) const MAX_OPEN: usize = 1024;
@@ -107,8 +108,8 @@ impl Responder {
 mod tests {
     use super::*;
     use crate::clock::LamportTime;
-    use crate::message::Filters;
-    use crate::query::QueryFlags;
+    use crate::wire::message::Filters;
+    use crate::wire::query::QueryFlags;
     use alloc::string::ToString;
     use core::time::Duration;
 

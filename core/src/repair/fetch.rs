@@ -10,8 +10,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
-use crate::message::Topic;
 use crate::time::Instant;
+use crate::wire::message::Topic;
 
 /// Bytes asked for at first, and at least.
 pub(super) const MIN_BUDGET: u32 = 2 << 10;

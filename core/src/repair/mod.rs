@@ -10,18 +10,16 @@
 //!
 //! B does the same in the other direction. A node that has seen a gap starts with the request. All
 //! messages travel over [links](super::broadcast), so repair needs no streams. This part owns the
-//! timing and the limits; `node/repair.rs` connects it to the data.
+//! timing and the limits. `reconcile` finds the entries that differ, and `node/repair.rs` connects both to the data.
 //!
 //! A *backlog* is a difference that takes more than one small delta. A node that receives one offers each piece to
 //! its neighbours on the ring, by sending them a summary, and stops comparing checksums with other peers. A fetch
 //! ends if neighbours supply its data sooner. A site therefore gets its backlog over a slow link about once.
 //!
-//! - `reconcile`: finding the entries that differ
 //! - `fetch`: the transfers in flight, with their sizes and timeouts
 //! - `sites`: the members that may be behind a slow link
 
 mod fetch;
-pub(crate) mod reconcile;
 mod sites;
 
 use core::net::SocketAddr;
@@ -36,8 +34,8 @@ use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::member::Profile;
 use crate::membership::Members;
-use crate::message::{Checksums, Topic};
 use crate::time::Instant;
+use crate::wire::message::{Checksums, Topic};
 
 /// Probe intervals after a piece of a backlog in which the next is expected.
 const BACKLOG_PROBES: u32 = 3;

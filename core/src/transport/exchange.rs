@@ -14,9 +14,9 @@ use crate::action::{StreamFailure, StreamId, StreamInput};
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::{Cx, Phase};
 use crate::event::Event;
-use crate::message::StreamMessage;
 use crate::time::Instant;
 use crate::wire::memberlist::{self, Unpacker};
+use crate::wire::message::StreamMessage;
 use crate::wire::native::{self, Frame};
 use crate::wire::{Wire, Wires};
 

@@ -6,8 +6,8 @@ use super::Transport;
 use crate::action::Action;
 use crate::context::Cx;
 use crate::context::outbox::StreamWrite;
-use crate::message::StreamMessage;
 use crate::wire::memberlist::{self, Compressor};
+use crate::wire::message::StreamMessage;
 use crate::wire::{Wire, native};
 
 impl Transport {

@@ -1,7 +1,7 @@
 //! One interface for filling packets in either wire format.
 
 use crate::member::Profile;
-use crate::message::Message;
+use crate::wire::message::Message;
 use crate::wire::{memberlist, native};
 
 /// Appends messages to a packet.

@@ -6,12 +6,12 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::clock::LamportTime;
-use crate::message::{
+use crate::versions::Versions;
+use crate::wire::message::{
     Accusation, Ack, Alive, Filters, IndirectPing, JoinIntent, LeaveIntent, Message, Nack, Ping,
     Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
-use crate::query::QueryFlags;
-use crate::versions::Versions;
+use crate::wire::query::QueryFlags;
 
 pub(super) const V4: &str = "10.1.2.3:7946";
 pub(super) const V6: &str = "[2001:db8::1]:443";

@@ -19,8 +19,10 @@ use serde::{Deserialize, Serialize};
 mod fixtures;
 pub mod label;
 pub mod memberlist;
+pub(crate) mod message;
 pub(crate) mod msgpack;
 pub mod native;
+pub(crate) mod query;
 pub mod seal;
 pub(crate) mod tags;
 

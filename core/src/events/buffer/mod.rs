@@ -18,8 +18,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::clock::LamportTime;
 use crate::clock::window::{Refused, Window};
 use crate::membership::table::pool::ProfilePool;
-use crate::message::{self, EventId};
 use crate::user_event::UserEvent;
+use crate::wire::message::{self, EventId};
 
 /// The maximum number of events with one time. Concurrent senders can share a time.
 pub(crate) const MAX_PER_TIME: usize = 1024;

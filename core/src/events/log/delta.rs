@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{EventLog, entry};
 use crate::clock::LamportTime;
-use crate::message::{ChainedEvent, Sender};
-use crate::repair::reconcile::{Delta, Entry, Request};
+use crate::reconcile::{Delta, Entry, Request};
 use crate::time::Instant;
+use crate::wire::message::{ChainedEvent, Sender};
 
 /// One item of a delta.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

@@ -20,11 +20,11 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::delta::{LogItem, seen_at};
 use crate::clock::LamportTime;
-use crate::message::ChainedEvent;
-use crate::repair::reconcile::Entry;
+use crate::reconcile::Entry;
 use crate::snapshot::EventCursors;
 use crate::time::Instant;
 use crate::user_event::UserEvent;
+use crate::wire::message::ChainedEvent;
 
 /// Origins that are remembered. Above this, those that have been idle longest are forgotten.
 const MAX_ORIGINS: usize = 16_384;

@@ -1,7 +1,7 @@
 use alloc::vec;
 
 use super::*;
-use crate::repair::reconcile::{Delta, Request};
+use crate::reconcile::{Delta, Request};
 use crate::rng::{Purpose, Rng};
 use crate::wire::native::Items;
 

@@ -12,8 +12,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{MAX_KEY, Stamp, StateValue};
 use crate::clock::{LamportTime, MAX_LEAP};
 use crate::member::Name;
-use crate::message::trailing;
-use crate::repair::reconcile::Entry;
+use crate::reconcile::Entry;
+use crate::wire::message::trailing;
 use crate::wire::native::{self, Items, append_item};
 
 /// The length at which the list of recent changes starts over. Comparing with an older snapshot

@@ -6,8 +6,8 @@ use core::time::Duration;
 
 use super::{MAX_KEY, NodeState, StateValue};
 use crate::clock::LamportTime;
-use crate::message::{StateChange, StateDelta};
 use crate::time::Instant;
+use crate::wire::message::{StateChange, StateDelta};
 use crate::wire::native::Items;
 
 /// How far ahead a generation may be. A forged number near the end of the range would block later ones.

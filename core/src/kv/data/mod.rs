@@ -33,8 +33,8 @@ pub(crate) use self::stamp::Stamp;
 pub use self::value::StateValue;
 pub use self::writes::{StateScope, StateWrites};
 use crate::clock::LamportTime;
-use crate::message::StateChange;
 use crate::time::Instant;
+use crate::wire::message::StateChange;
 
 /// The maximum length of a key, in bytes.
 pub(crate) const MAX_KEY: usize = 256;

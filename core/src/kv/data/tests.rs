@@ -4,7 +4,7 @@ use alloc::string::{String, ToString};
 use proptest::prelude::*;
 
 use super::*;
-use crate::message::StateDelta;
+use crate::wire::message::StateDelta;
 use crate::wire::native::append_item;
 
 const ROOM: usize = 1 << 20;

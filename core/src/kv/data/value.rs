@@ -10,8 +10,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::LamportTime;
-use crate::message::StateChange;
 use crate::time::Instant;
+use crate::wire::message::StateChange;
 
 /// Binary values are data URLs, so that files, JSON and members that know only text carry them intact.
 const BINARY_PREFIX: &str = "data:;base64,";

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::{Name, Slot};
 use crate::membership::table::Table;
-use crate::message::RawName;
+use crate::wire::message::RawName;
 
 /// The slot of a known member, or an index into [`UnknownAccusers`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

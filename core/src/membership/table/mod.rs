@@ -41,8 +41,8 @@ use self::prefetch::read_ahead;
 use self::record::{Record, State};
 use crate::intent::Intent;
 use crate::member::{Profile, Slot, Status};
-use crate::message::RawName;
 use crate::time::Instant;
+use crate::wire::message::RawName;
 
 /// Smaller tables are not worth interning.
 const MIN_POOLED: usize = 256;

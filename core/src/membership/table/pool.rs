@@ -10,8 +10,8 @@ use spin::Mutex;
 
 use super::page::Page;
 use crate::member::{Name, Profile};
-use crate::message::Alive;
 use crate::user_event::UserEvent;
+use crate::wire::message::Alive;
 
 /// Interns member profiles, member tables and user events for the nodes of one process.
 ///

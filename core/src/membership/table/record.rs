@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::intent::Intent;
 use crate::member::{Member, Profile, Status};
-use crate::message::{Alive, SyncState};
 use crate::wire::Wires;
+use crate::wire::message::{Alive, SyncState};
 
 /// A member's state in the gossip protocol. At equal incarnations the greater state wins,
 /// regardless of the order of arrival.

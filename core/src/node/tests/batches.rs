@@ -4,8 +4,8 @@ use super::*;
 use crate::batch::codec::{Encoder, Update, fingerprint};
 use crate::context::timers::Timer;
 use crate::membership::Source;
-use crate::message::{Accusation, Batch};
 use crate::wire::BATCHES;
+use crate::wire::message::{Accusation, Batch};
 use crate::{Dissemination, GossipReason, Wires};
 
 pub(super) const NODES: usize = 100;

@@ -3,8 +3,8 @@
 use alloc::string::ToString;
 
 use super::*;
-use crate::message::{Hop, HopItem, Payload, RepairMessage, RepairStep, Topic};
 use crate::rng::{Purpose, Rng};
+use crate::wire::message::{Hop, HopItem, Payload, RepairMessage, RepairStep, Topic};
 use crate::wire::native::append_item;
 use crate::{CommandError, QueryParams, Wires};
 
@@ -243,7 +243,7 @@ fn arbitrary_payloads_do_not_stop_a_node() {
         } else if round % 4 == 1 {
             let (from, sent) = ((&sender).into(), (round % 8 == 1).then_some(0));
             let updates = &[b"\0\x06node-2", &payload[..]].concat();
-            payload = Payload::Batch(crate::message::Batch {
+            payload = Payload::Batch(crate::wire::message::Batch {
                 from,
                 sent,
                 updates,

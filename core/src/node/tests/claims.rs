@@ -4,7 +4,7 @@ use alloc::vec;
 
 use super::*;
 use crate::CommandError;
-use crate::message::{Accusation, Ping};
+use crate::wire::message::{Accusation, Ping};
 
 #[test]
 fn new_tags_reach_the_others_as_an_update() {

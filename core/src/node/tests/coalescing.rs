@@ -151,7 +151,7 @@ fn an_event_that_an_older_release_has_repaired_is_dated_by_its_age() {
         let rng = &mut sender.queries.rng;
         let chained = sender.events.chain(event.unwrap(), rng, &sender.cx);
         let (name, sent, cx) = (None, None, &mut receiver.cx);
-        let stripped = crate::message::Sender { name, sent };
+        let stripped = crate::wire::message::Sender { name, sent };
         (receiver.events).on_chained_event(&chained, stripped, Some(age), cx);
         receiver.deliver_events();
         cluster.drain(1);

@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::context::Cx;
-use crate::message::{Checksums, Clocks, Topic};
 use crate::push_pull::arrival::Arrival;
 use crate::repair::{Applied, Repair};
+use crate::wire::message::{Checksums, Clocks, Topic};
 use crate::wire::native::read_packet;
 use crate::{Counters, LamportTime, QueryParams, Wires};
 

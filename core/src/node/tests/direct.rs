@@ -4,7 +4,7 @@ use alloc::vec;
 
 use super::*;
 use crate::keyring::{Key, Keyring};
-use crate::message::Direct;
+use crate::wire::message::Direct;
 use crate::{Cause, CommandError, Request, SizeError, Wires};
 
 impl Cluster {

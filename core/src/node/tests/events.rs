@@ -5,9 +5,9 @@ use alloc::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::message::{self, Alive, Message, SerfMessage};
 use crate::transport::streams::Purpose;
 use crate::wire::Wire;
+use crate::wire::message::{self, Alive, Message, SerfMessage};
 use crate::wire::native::{PacketWriter, read_packet};
 use crate::{CommandError, LamportTime, SizeError, Versions};
 

@@ -4,8 +4,8 @@ use core::ops::Range;
 
 use super::*;
 use crate::LamportTime;
-use crate::message::UserEvent;
-use crate::repair::reconcile::Delta;
+use crate::reconcile::Delta;
+use crate::wire::message::UserEvent;
 
 /// Returns two nodes that remember four Lamport times, after a tree event at time 1.
 fn cluster() -> Cluster {

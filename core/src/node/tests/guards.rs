@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::keyring::{Key, Keyring};
-use crate::message::{Filters, Query, SerfMessage};
+use crate::wire::message::{Filters, Query, SerfMessage};
 use crate::{KeyOperation, QueryFlags, QueryParams};
 
 fn key(fill: u8) -> Key {

@@ -5,7 +5,7 @@ use alloc::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::message::{Accusation, Alive, JoinIntent, LeaveIntent, Message, SerfMessage};
+use crate::wire::message::{Accusation, Alive, JoinIntent, LeaveIntent, Message, SerfMessage};
 use crate::wire::native::PacketWriter;
 use crate::{Cause, Intent, LamportTime, Versions};
 

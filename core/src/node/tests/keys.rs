@@ -538,7 +538,7 @@ fn a_suspect_that_has_removed_the_old_key_is_not_marked_as_failed() {
     cluster.run(SECOND);
     assert_eq!(cluster.nodes[0].transport.envelope.key_for(addr(1)), 1);
     cluster.nodes[1].set_keyring(Keyring::new(key(2)), cluster.now);
-    let accusation = crate::message::Accusation {
+    let accusation = crate::wire::message::Accusation {
         incarnation: 1,
         name: "node-1".into(),
         from: "stranger".into(),

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::Lifeguard;
-use crate::message::{Accusation, Message, Ping};
+use crate::wire::message::{Accusation, Message, Ping};
 use crate::wire::native::{PacketWriter, read_packet};
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use crate::context::timers::Timer;
 use crate::intent::Intent;
 use crate::member::VersionRange;
 use crate::membership::table::record::State;
-use crate::message::{Accusation, Alive, Message, SyncEntry, SyncState};
+use crate::wire::message::{Accusation, Alive, Message, SyncEntry, SyncState};
 use crate::wire::native::{PacketWriter, SyncWriter};
 use crate::{Counters, LamportTime, Versions, Wires};
 

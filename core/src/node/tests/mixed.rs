@@ -4,8 +4,8 @@ use alloc::vec;
 
 use super::*;
 use crate::keyring::{Key, Keyring};
-use crate::message::{Message, Ping, UserEvent};
 use crate::wire::memberlist;
+use crate::wire::message::{Message, Ping, UserEvent};
 use crate::{CommandError, LamportTime, QueryParams, Wire, Wires};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -467,7 +467,7 @@ fn s_46_members_of_other_versions_cause_no_push_pull_loop() {
         payload: b"",
         coalesce: false,
     };
-    let event = crate::message::SerfMessage::UserEvent(event);
+    let event = crate::wire::message::SerfMessage::UserEvent(event);
     assert!(writer.push(&Message::Serf(event)));
     writer.finish(None);
     let syncs = |cluster: &Cluster| -> u64 {

@@ -44,7 +44,7 @@ use core::net::SocketAddr;
 use core::ops::Range;
 use core::time::Duration;
 
-use crate::message::{Alive, Message};
+use crate::wire::message::{Alive, Message};
 use crate::wire::native::PacketWriter;
 use crate::{
     Action, Answer, Config, Event, Identity, Instant, MemberEventKind, Name, Node, Outcome, Params,

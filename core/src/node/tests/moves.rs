@@ -3,8 +3,8 @@
 use alloc::vec;
 
 use super::*;
-use crate::message::{Accusation, Ping};
 use crate::snapshot::{Record, State};
+use crate::wire::message::{Accusation, Ping};
 use crate::wire::native::read_packet;
 
 impl Cluster {

@@ -5,8 +5,8 @@ use alloc::vec;
 use super::batches::total;
 use super::*;
 use crate::keyring::{Key, Keyring};
-use crate::message::{Endpoint, Leg, PathBody, PathMessage};
 use crate::wire::label::Label;
+use crate::wire::message::{Endpoint, Leg, PathBody, PathMessage};
 use crate::{KeyOperation, PeerPath, QueryParams, Reachability};
 
 /// Returns a converged cluster with a label and a key, whose packets have the least room.

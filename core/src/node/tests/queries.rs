@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::keyring::{Key, Keyring};
-use crate::message::{self, Filters, Message, QueryResponse, Relay, SerfMessage};
+use crate::wire::message::{self, Filters, Message, QueryResponse, Relay, SerfMessage};
 use crate::wire::native::{PacketWriter, append_message, read_packet};
 use crate::{CommandError, LamportTime, Query, QueryFlags, QueryParams, RespondError, Wire, Wires};
 

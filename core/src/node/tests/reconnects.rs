@@ -362,7 +362,7 @@ fn a_node_that_many_unknown_peers_probe_dials_one_per_turn() {
     let target = name(0);
     for n in 1..=200 {
         let (source, source_name) = (addr(n), &name(n));
-        let ping = packet(&Message::Ping(crate::message::Ping {
+        let ping = packet(&Message::Ping(crate::wire::message::Ping {
             seq: 1,
             target: (&target).into(),
             source,

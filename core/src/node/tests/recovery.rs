@@ -4,7 +4,7 @@ use alloc::vec;
 
 use super::*;
 use crate::Cause;
-use crate::message::{Accusation, Message};
+use crate::wire::message::{Accusation, Message};
 
 #[test]
 fn a_join_makes_both_sides_know_each_other() {
@@ -168,7 +168,7 @@ fn s_49_a_trickling_response_times_out() {
 /// Sends an unfinished response at a rate for 60 seconds. Returns the second in which the join fails.
 fn fails_at(bytes_per_second: u32) -> Option<u64> {
     let mut response = vec![];
-    let message = crate::message::StreamMessage::State(&[0; 1 << 20]);
+    let message = crate::wire::message::StreamMessage::State(&[0; 1 << 20]);
     crate::wire::native::write_stream_message(&mut response, &message);
     let mut parts = response.chunks(bytes_per_second as usize).take(61);
     let mut joining = Joining::new();

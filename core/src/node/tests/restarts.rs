@@ -3,8 +3,8 @@
 use alloc::vec;
 
 use super::*;
-use crate::message;
 use crate::snapshot::{EventCursors, Record, Recorder, State};
+use crate::wire::message;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -1,7 +1,7 @@
 //! Repair between the two sides of a healed partition.
 
 use super::*;
-use crate::message::Topic;
+use crate::wire::message::Topic;
 
 #[test]
 fn member_updates_take_turns_only_on_a_link_that_has_shown_load() {

@@ -327,8 +327,8 @@ fn a_forgotten_member_takes_its_state_with_it() {
 #[test]
 fn forged_changes_do_no_lasting_harm() {
     use crate::LamportTime;
-    use crate::message::StateChange;
-    use crate::message::StateDelta;
+    use crate::wire::message::StateChange;
+    use crate::wire::message::StateDelta;
     use crate::wire::native::append_item;
 
     let mut cluster = Cluster::joined(3, Config::lan());

@@ -5,7 +5,7 @@ use alloc::string::ToString;
 use super::*;
 use crate::Exclusion;
 use crate::context::timers::Timer;
-use crate::message::RawName;
+use crate::wire::message::RawName;
 
 fn announce(name: RawName<'_>, n: usize, versions: Versions) -> Vec<u8> {
     packet(&Message::Alive(Alive {

@@ -3,7 +3,7 @@
 use super::*;
 use crate::membership::Source;
 use crate::membership::accusations::Silent;
-use crate::message::{Accusation, Ack};
+use crate::wire::message::{Accusation, Ack};
 use crate::wire::native::read_packet;
 
 fn dead(member: usize) -> Vec<u8> {

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
 
 use super::error::MessageError;
-use crate::message::RawName;
 use crate::versions::Versions;
+use crate::wire::message::RawName;
 use crate::wire::msgpack::{Reader, Sink, append_text};
 
 /// The value of an absent name.

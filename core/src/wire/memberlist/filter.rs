@@ -2,7 +2,7 @@
 
 use super::error::MessageError;
 use super::field::read_str;
-use crate::message::{self, Filter, Filters, RawName};
+use crate::wire::message::{self, Filter, Filters, RawName};
 use crate::wire::msgpack::{
     Fault, List, Reader, Sink, append_array_len, append_nil, append_record, append_text,
     append_text_len, record,

@@ -9,8 +9,8 @@ use core::net::SocketAddr;
 use super::error::MessageError;
 use super::field::{append_ip, read_ip, read_name, read_str};
 use super::serf_kind as kind;
-use crate::message::RawName;
 use crate::versions::Versions;
+use crate::wire::message::RawName;
 use crate::wire::msgpack::{
     List, Reader, append_array_len, append_bool, append_nil, append_record, append_text,
     append_uint, record,

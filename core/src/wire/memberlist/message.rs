@@ -6,7 +6,7 @@ use super::error::MessageError;
 use super::field::{NO_NAME, Origin, append_ip, append_versions, read_name, read_versions};
 use super::kind;
 use super::serf::{append_serf_message, read_serf_message_from};
-use crate::message::{Accusation, Ack, Alive, IndirectPing, Message, Nack, Ping, SyncState};
+use crate::wire::message::{Accusation, Ack, Alive, IndirectPing, Message, Nack, Ping, SyncState};
 use crate::wire::msgpack::{
     Reader, append_bool, append_bytes, append_record, append_text, append_uint, record,
 };

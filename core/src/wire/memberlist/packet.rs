@@ -12,7 +12,7 @@ use super::error::{MessageError, PacketError};
 use super::field::Origin;
 use super::kind;
 use super::message::read_message_from;
-use crate::message::Message;
+use crate::wire::message::Message;
 use crate::wire::msgpack::Reader;
 
 /// The maximum decompressed size of a packet. Senders fill packets to 1,400 bytes before

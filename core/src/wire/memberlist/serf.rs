@@ -8,13 +8,13 @@ use super::field::{NO_NAME, append_ip, read_ip, read_name, read_str};
 use super::filter::{append_filters, read_filters};
 use super::serf_kind as kind;
 use crate::clock::LamportTime;
-use crate::message::{
+use crate::wire::message::{
     Filters, JoinIntent, LeaveIntent, Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
-use crate::query::QueryFlags;
 use crate::wire::msgpack::{
     Reader, Sink, append_bool, append_bytes, append_record, append_text, append_uint, record,
 };
+use crate::wire::query::QueryFlags;
 use core::net::SocketAddr;
 
 /// Decodes a Serf message from a user message or a relay. Trailing bytes are ignored, as in

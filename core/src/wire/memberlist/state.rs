@@ -7,7 +7,7 @@ use super::field::{read_name, read_str};
 use super::serf::read_ltime;
 use super::serf_kind as kind;
 use crate::clock::LamportTime;
-use crate::message::{Clocks, MemberTime, StateEntry, UserEvent};
+use crate::wire::message::{Clocks, MemberTime, StateEntry, UserEvent};
 use crate::wire::msgpack::{
     List, Reader, append_array_len, append_bytes, append_map_len, append_record, append_text,
     append_uint, record,

@@ -10,7 +10,7 @@ use super::kind;
 use super::message::{append_ack, append_ping, read_ack, read_ping};
 use super::serf::{append_serf_message, read_serf_message};
 use super::sync::{append_sync, read_sync};
-use crate::message::StreamMessage;
+use crate::wire::message::StreamMessage;
 use crate::wire::msgpack::{Reader, append_record, append_text, append_uint, record};
 
 /// Decodes a complete unlabelled, decrypted message. Use [`Framing`](super::Framing) to find its

@@ -8,8 +8,8 @@ use super::field::{NO_NAME, Origin, read_name, read_versions};
 use super::kind;
 use super::message::{append_member, read_canonical_member};
 use crate::intent::Intent;
-use crate::message::{Alive, Sync, SyncEntry, SyncState};
 use crate::versions::VersionRange;
+use crate::wire::message::{Alive, Sync, SyncEntry, SyncState};
 use crate::wire::msgpack::{Fault, List, Reader, append_bool, append_record, append_uint, record};
 
 /// The header that precedes the entries.

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use super::compress::Compressor;
 use super::kind;
 use super::message::append_message;
-use crate::message::Message;
 use crate::secret;
+use crate::wire::message::Message;
 
 /// The maximum number of messages written to one packet. Older peers misread the length table of a
 /// compound with more than 127.

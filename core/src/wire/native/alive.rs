@@ -11,8 +11,8 @@ use core::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use super::field::addr;
 use super::sized::{append, append_bytes, append_sized, split_sized, take, take_u32};
 use crate::intent::Intent;
-use crate::message::{Alive, RawName, SyncEntry, SyncState};
 use crate::versions::Versions;
+use crate::wire::message::{Alive, RawName, SyncEntry, SyncState};
 
 /// An encoded [`Alive`] without its incarnation.
 ///

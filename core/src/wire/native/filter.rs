@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::MessageError;
 use super::sized::{append_bytes, append_sized, next_sized, split_sized};
-use crate::message::{self, Filter, Filters, RawName};
+use crate::wire::message::{self, Filter, Filters, RawName};
 
 /// The kinds of filters.
 mod kind {

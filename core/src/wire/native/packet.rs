@@ -11,7 +11,7 @@ use super::probe::{
 use super::serf::{append_serf, read_serf};
 use super::sized::{append, begin_sized, end_sized, next_sized, take};
 use super::{CHECKSUM_LEN, FIRST_BYTE, MessageError, check_first_byte, checksum, kind};
-use crate::message::Message;
+use crate::wire::message::Message;
 
 pub(super) const HEADER_LEN: usize = 1 + CHECKSUM_LEN;
 

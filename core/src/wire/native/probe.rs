@@ -8,7 +8,7 @@ use core::net::SocketAddr;
 
 use super::field::addr;
 use super::sized::{append_bytes, append_u32, split_sized, take_long_u32, take_u32};
-use crate::message::{Accusation, Ack, Ping, RawName};
+use crate::wire::message::{Accusation, Ack, Ping, RawName};
 
 #[inline(always)]
 pub(super) fn append_ping(out: &mut Vec<u8>, ping: &Ping<'_>) {

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::sized::{append, take};
 use super::{MessageError, kind};
-use crate::message::SerfMessage;
+use crate::wire::message::SerfMessage;
 
 pub(super) fn append_serf(out: &mut Vec<u8>, message: &SerfMessage<'_>) {
     match message {

@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 use super::MessageError;
 use super::sized::{append, append_sized, next_sized, split_sized, take};
-use crate::message::SyncExtension;
-use crate::message::{Clocks, MemberTime, StateEntry, UserEvent};
+use crate::wire::message::SyncExtension;
+use crate::wire::message::{Clocks, MemberTime, StateEntry, UserEvent};
 
 /// The kinds of entries.
 mod kind {

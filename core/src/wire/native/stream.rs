@@ -10,8 +10,8 @@ use super::serf::{append_serf, read_serf};
 use super::sized::{append, append_bytes, append_sized, next_sized, split_sized, take};
 use super::{CHECKSUM_LEN, FIRST_BYTE, check_first_byte, checksum, kind};
 use crate::intent::Intent;
-use crate::message::{StreamMessage, Sync, SyncEntry, SyncState};
 use crate::versions::{VersionRange, Versions};
+use crate::wire::message::{StreamMessage, Sync, SyncEntry, SyncState};
 
 const LEN_LEN: usize = 4;
 const HEADER_LEN: usize = 1 + LEN_LEN + CHECKSUM_LEN;

@@ -53,7 +53,7 @@ impl LockFile {
                 return Ok(());
             }
         };
-        if let Some(cause) = try_lock(&file)? {
+        if let Locking::Unsupported(cause) = try_lock(&file)? {
             warn!(
                 "cannot lock '{}': {cause}; make sure that no other node uses this snapshot",
                 self.path.display()
@@ -64,19 +64,26 @@ impl LockFile {
     }
 }
 
-/// Locks a file. If its file system cannot do that, returns the cause.
+/// The result of locking a file that no other process holds.
+pub(super) enum Locking {
+    Held,
+    /// The file system has no locks.
+    Unsupported(io::Error),
+}
+
+/// Locks a file, if its file system can do that.
 ///
 /// # Errors
 /// Fails with [`ErrorKind::WouldBlock`] if another process holds the lock.
-pub(super) fn try_lock(file: &File) -> io::Result<Option<io::Error>> {
+pub(super) fn try_lock(file: &File) -> io::Result<Locking> {
     match file.try_lock() {
-        Ok(()) => Ok(None),
+        Ok(()) => Ok(Locking::Held),
         // This is how SMB mounts report a lock that is taken.
         Err(TryLockError::Error(cause)) if cfg!(unix) && cause.raw_os_error() == Some(EACCES) => {
             let text = format!("its lock is refused ({cause}), so another process may be using it");
             Err(io::Error::new(ErrorKind::WouldBlock, text))
         }
-        Err(TryLockError::Error(cause)) => Ok(Some(cause)),
+        Err(TryLockError::Error(cause)) => Ok(Locking::Unsupported(cause)),
         Err(TryLockError::WouldBlock) => {
             let text = "another process is using it; give each node its own snapshot";
             Err(io::Error::new(ErrorKind::WouldBlock, text))

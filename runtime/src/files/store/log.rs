@@ -152,12 +152,11 @@ impl Log {
     /// Removes deletions of keys that are not stored, which would pile up while commits fail.
     pub(super) fn prune(&mut self, transaction: &mut Transaction) {
         // A failed commit may have stored any of the keys.
-        if self.repair == Repair::Truncate
-            && (self.disk.truncate(self.end))
-                .and_then(|()| self.disk.sync())
-                .is_err()
-        {
-            return;
+        if self.repair == Repair::Truncate {
+            let undone = self.disk.truncate(self.end).and_then(|()| self.disk.sync());
+            if undone.is_err() {
+                return;
+            }
         }
         transaction.changes.retain(|(table, key), value| {
             let entries = self.tables.get(table.as_bytes());

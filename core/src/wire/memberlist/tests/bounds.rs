@@ -4,7 +4,7 @@ use alloc::format;
 
 use super::*;
 use crate::intent::Intent;
-use crate::message::{MemberTime, StreamMessage, SyncEntry, SyncState};
+use crate::wire::message::{MemberTime, StreamMessage, SyncEntry, SyncState};
 use crate::wire::native::Frame;
 
 fn refused(packet: &[u8]) -> PacketError {
@@ -376,7 +376,7 @@ fn entries_around_a_bad_one_are_read() {
         b"\x83\xa4Addr\xa4\x01\x02\x03\x04\xa5State\x09\xa3Vsn\xa6\x01\x02\x03\x04\x05\x06";
     let no_record = b"\xa3abc";
     let entries = [one, short_versions, state_9, no_record, b"\xc0", one].concat();
-    let sync = crate::message::Sync {
+    let sync = crate::wire::message::Sync {
         join: true,
         versions: crate::member::VersionRange::EMPTY,
         count: 6,
@@ -417,7 +417,7 @@ fn a_partly_invalid_state_yields_its_valid_entries() {
         ltime: LamportTime::new(1),
         left: true,
     };
-    assert_eq!(entries[1], Ok(crate::message::StateEntry::Member(a)));
+    assert_eq!(entries[1], Ok(crate::wire::message::StateEntry::Member(a)));
     // One error for the remaining members, and one for the remaining events.
     assert_eq!(entries[2..], [Err(MessageError::Malformed); 2]);
     let none = StateEntries::new(b"").map(drop);

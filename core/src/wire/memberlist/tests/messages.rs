@@ -1,7 +1,7 @@
 //! Round trips of messages, packets and streams.
 
 use super::*;
-use crate::message::{Clocks, Filter, MemberTime, RawName, StateEntry, StreamMessage};
+use crate::wire::message::{Clocks, Filter, MemberTime, RawName, StateEntry, StreamMessage};
 use crate::wire::native;
 
 fn read(packet: &[u8]) -> Vec<Vec<u8>> {

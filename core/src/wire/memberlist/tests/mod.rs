@@ -12,13 +12,13 @@ use core::time::Duration;
 
 use super::*;
 use crate::clock::LamportTime;
-use crate::message::{
+use crate::versions::Versions;
+use crate::wire::fixtures::{self, addr, alive};
+use crate::wire::message::{
     Accusation, Ack, Alive, Filters, IndirectPing, JoinIntent, LeaveIntent, Message, Nack, Ping,
     Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
-use crate::query::QueryFlags;
-use crate::versions::Versions;
-use crate::wire::fixtures::{self, addr, alive};
+use crate::wire::query::QueryFlags;
 
 /// An unspecified origin, so that omitted fields stay empty.
 const NOWHERE: Origin = Origin {

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::intent::Intent;
-use crate::message::{StreamMessage, SyncEntry, SyncState};
+use crate::wire::message::{StreamMessage, SyncEntry, SyncState};
 use crate::wire::msgpack::Reader;
 use crate::wire::native::{self, Frame};
 
@@ -238,7 +238,7 @@ proptest! {
         writer.finish(b"", None);
         let start = message.iter().position(|&byte| byte == 0x87).expect("a map of seven");
         let entries = [&message[start..], b"\x88\xa1x\xc0", &message[start + 1..]].concat();
-        let sync = crate::message::Sync {
+        let sync = crate::wire::message::Sync {
             join: false,
             versions: crate::member::VersionRange::EMPTY,
             count: 2,

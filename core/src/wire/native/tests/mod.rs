@@ -13,13 +13,13 @@ use core::time::Duration;
 use super::packet::HEADER_LEN;
 use super::*;
 use crate::clock::LamportTime;
-use crate::message::{
+use crate::versions::{VersionRange, Versions};
+use crate::wire::fixtures::{self, MAPPED, V4, V6, addr, alive};
+use crate::wire::message::{
     Accusation, Ack, Alive, Filters, IndirectPing, JoinIntent, LeaveIntent, Message, Nack, Ping,
     Query, QueryResponse, Relay, SerfMessage, UserEvent,
 };
-use crate::query::QueryFlags;
-use crate::versions::{VersionRange, Versions};
-use crate::wire::fixtures::{self, MAPPED, V4, V6, addr, alive};
+use crate::wire::query::QueryFlags;
 
 fn every_message() -> Vec<Message<'static>> {
     fixtures::every_message(Filters::Native(b"\x03\x00\x01a"))

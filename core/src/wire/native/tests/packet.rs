@@ -3,7 +3,7 @@
 use alloc::string::ToString;
 
 use super::*;
-use crate::message::{Digest, EventId, EventOffer};
+use crate::wire::message::{Digest, EventId, EventOffer};
 
 #[test]
 fn the_first_byte_is_not_a_memberlist_type() {

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::clock::LamportTime;
 use crate::intent::Intent;
-use crate::message::{StreamMessage, Sync, SyncEntry, SyncState};
+use crate::wire::message::{StreamMessage, Sync, SyncEntry, SyncState};
 
 /// Owned data that a message can borrow from.
 #[derive(Debug, Clone)]

@@ -6,7 +6,7 @@ use proptest::collection::vec as vec_of;
 use proptest::prelude::*;
 
 use super::*;
-use crate::message::{Clocks, Filter, MemberTime, RawName, StateEntry};
+use crate::wire::message::{Clocks, Filter, MemberTime, RawName, StateEntry};
 
 fn t(time: u64) -> LamportTime {
     LamportTime::new(time)

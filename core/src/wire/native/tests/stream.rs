@@ -6,7 +6,7 @@ use alloc::string::String;
 use super::*;
 use crate::clock::LamportTime;
 use crate::intent::Intent;
-use crate::message::{StreamMessage, Sync, SyncEntry, SyncState};
+use crate::wire::message::{StreamMessage, Sync, SyncEntry, SyncState};
 
 #[test]
 fn a_sync_round_trips_entry_by_entry() {

@@ -149,7 +149,7 @@ pub(super) fn check_serf(vector: &Vector) {
 
 /// Our encoder omits empty slots, so the bytes differ from the vector's.
 pub(super) fn check_state(vector: &Vector) {
-    use crate::message::StateEntry;
+    use crate::wire::message::StateEntry;
     let (name, fields) = (&vector.name, &vector.fields);
     let entries: Vec<_> = StateEntries::new(&vector.bytes)
         .expect(name)

@@ -190,7 +190,7 @@ pub(super) fn check_frame_is_found(message: &[u8]) {
 
 pub(super) fn check_push_pull(
     name: &str,
-    sync: &crate::message::Sync<'_>,
+    sync: &crate::wire::message::Sync<'_>,
     expected: &Value,
     plain: &[u8],
 ) {

@@ -57,7 +57,7 @@ pub(crate) struct HopItem<'a> {
     pub(crate) span: u64,
     /// How many members the sender knows there.
     pub(crate) members: u32,
-    /// An encoded [`Payload`]. Relays forward it even if they cannot decode it.
+    /// An encoded [`Payload`]. A forwarder sends it on even if it cannot decode it.
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub(crate) payload: &'a [u8],
     /// Versions before 0.1.5 omit and ignore this.
@@ -108,11 +108,11 @@ pub(crate) enum Payload<'a> {
     Receipt(#[serde(with = "postcard::fixint::le")] u64),
     Batch(Batch<'a>),
     BatchFragment(Fragment<'a>),
-    /// The lag that a member has measured. Versions before 0.1.5 relay and skip this.
+    /// The lag that a member has measured. Versions before 0.1.5 forward and skip this.
     LagWarning {
         from: RawName<'a>,
         millis: u32,
-        /// Keeps relays from dropping an equal warning as a duplicate.
+        /// Keeps forwarders from dropping an equal warning as a duplicate.
         seq: u32,
     },
 }
@@ -122,7 +122,7 @@ pub(crate) enum Payload<'a> {
 pub(crate) struct Batch<'a> {
     #[serde(borrow)]
     pub(crate) from: RawName<'a>,
-    /// The root's wall time in quarter seconds, or `None` in a report. It also keeps relays from
+    /// The root's wall time in quarter seconds, or `None` in a report. It also keeps forwarders from
     /// dropping an equal batch as a duplicate.
     pub(crate) sent: Option<u8>,
     #[serde(serialize_with = "crate::wire::native::field::bytes")]

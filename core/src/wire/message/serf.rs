@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Filters, RawName};
 use crate::clock::LamportTime;
-use crate::query::{QueryFlags, QueryKey};
+use crate::wire::query::{QueryFlags, QueryKey};
 
 /// A message of the layer above the membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

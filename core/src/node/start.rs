@@ -1,12 +1,12 @@
-//! What every program that drives a node needs: a complete start, and the meaning of I/O errors.
+//! The start of a node for a real cluster, with its run id, release and wall time.
 
 use core::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::Node;
 use crate::config::{Identity, Params};
 use crate::error::CommandError;
-use crate::node::Node;
 use crate::time::Instant;
 
 impl Node {
@@ -64,29 +64,5 @@ impl Node {
         let mut node = self.with_run_id(run_id).with_release();
         node.set_wall_time(wall_time, now);
         node
-    }
-}
-
-/// Classifies the error of a connection, for [`StreamInput::Failed`](crate::StreamInput::Failed). Needs
-/// the feature `std`.
-///
-/// The distinction matters: a node takes a refusal as evidence that its peer has exited.
-#[cfg(feature = "std")]
-impl From<&std::io::Error> for crate::StreamFailure {
-    fn from(error: &std::io::Error) -> Self {
-        use std::io::ErrorKind as Kind;
-        match error.kind() {
-            Kind::ConnectionRefused => Self::Refused,
-            Kind::HostUnreachable | Kind::NetworkUnreachable | Kind::AddrNotAvailable => {
-                Self::Unreachable
-            }
-            Kind::TimedOut => Self::TimedOut,
-            Kind::ConnectionReset
-            | Kind::ConnectionAborted
-            | Kind::BrokenPipe
-            | Kind::NotConnected
-            | Kind::UnexpectedEof => Self::Reset,
-            _ => Self::Other,
-        }
     }
 }

@@ -1,7 +1,4 @@
-//! The messages of the gossip protocol as plain values (wire-protocol reference, section 3).
-//!
-//! The state machine reads and writes these; [`wire`](crate::wire) encodes them. Fields borrow from
-//! the received packet, so decoding does not allocate.
+//! The messages that both wire formats encode. Their public path is [`crate::message`].
 
 use core::net::SocketAddr;
 use core::time::Duration;

@@ -14,7 +14,7 @@ use crate::context::Cx;
 use crate::context::peer::Peer;
 use crate::membership::Members;
 use crate::membership::suspicion::accuser::Accuser;
-use crate::message::{Batch, Payload};
+use crate::wire::message::{Batch, Payload};
 
 /// The new members to which a root sends a batch directly. If there are more, they use repair.
 const MAX_ARRIVALS: usize = 256;
@@ -23,11 +23,11 @@ const MAX_ARRIVALS: usize = 256;
 const TICK_MICROS: u64 = 250_000;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Relay {
+pub(super) struct Publisher {
     pub(super) unsent: Unsent,
 }
 
-impl Relay {
+impl Publisher {
     pub(super) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
         queue::accusers_mut(&mut self.unsent.queue)
     }
