@@ -161,6 +161,15 @@ pub enum StreamFailure {
     MemberGone,
     /// The receiver's application does not handle requests.
     NoHandler,
+    /// A firewall or a route prohibits the connection.
+    Prohibited,
+}
+
+impl StreamFailure {
+    /// Returns `true` if the peer's host or the network has turned the connection down before it opened.
+    pub(crate) const fn is_rejection(self) -> bool {
+        matches!(self, Self::Refused | Self::Unreachable | Self::Prohibited)
+    }
 }
 
 /// Classifies the error of a connection, for [`StreamInput::Failed`]. Needs
@@ -173,9 +182,13 @@ impl From<&std::io::Error> for StreamFailure {
         use std::io::ErrorKind as Kind;
         match error.kind() {
             Kind::ConnectionRefused => Self::Refused,
-            Kind::HostUnreachable | Kind::NetworkUnreachable | Kind::AddrNotAvailable => {
-                Self::Unreachable
-            }
+            // Linux reports a `blackhole` route as an invalid argument.
+            Kind::HostUnreachable
+            | Kind::NetworkUnreachable
+            | Kind::NetworkDown
+            | Kind::AddrNotAvailable
+            | Kind::InvalidInput => Self::Unreachable,
+            Kind::PermissionDenied => Self::Prohibited,
             Kind::TimedOut => Self::TimedOut,
             Kind::ConnectionReset
             | Kind::ConnectionAborted
@@ -192,6 +205,7 @@ impl fmt::Display for StreamFailure {
         f.write_str(match self {
             Self::Refused => "connection refused",
             Self::Unreachable => "address unreachable",
+            Self::Prohibited => "permission denied by a firewall or a route",
             Self::TimedOut => "timed out",
             Self::Reset => "connection closed before the exchange was complete",
             Self::Protocol => "the response violates the protocol",

@@ -249,6 +249,10 @@ counters! {
     refused_forwards,
     /// Pings sent to find out whether this node is cut off or in a minority.
     census_pings,
+    /// Detours that were forgotten to make room for others.
+    evicted_detours,
+    /// Tunnels that were closed to make room for others.
+    evicted_tunnels,
 }
 
 /// Statistics of one broadcast queue.

@@ -338,11 +338,8 @@ impl Node {
                 self.on_dial_ended(purpose, peer, Some(result.map(|()| wire)));
             }
             Role::Direct(message) => {
-                let may_have_detour = self.paths.has_detours()
-                    && matches!(
-                        result,
-                        Err(StreamFailure::Refused | StreamFailure::Unreachable)
-                    );
+                let may_have_detour =
+                    self.paths.has_detours() && result.is_err_and(StreamFailure::is_rejection);
                 if !may_have_detour || !self.direct.retry_on_link(message, &mut self.cx) {
                     self.direct.on_result(message, result, &mut self.cx);
                 }

@@ -132,6 +132,7 @@ impl Routes {
             let idlest = self.detours.iter().min_by_key(|(_, entry)| entry.heard);
             if let Some((&idlest, _)) = idlest {
                 self.detours.remove(&idlest);
+                cx.counters.evicted_detours += 1;
             }
         }
         self.direct.remove(&addr);
@@ -311,5 +312,22 @@ impl Routes {
         let mut detours: Vec<_> = lasting.filter_map(describe).collect();
         detours.sort_unstable_by(|one, other| one.member.cmp(&other.member));
         detours
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_detour_beyond_the_limit_evicts_another_and_is_counted() {
+        let mut cx = Cx::alone(crate::Config::lan());
+        let mut routes = Routes::default();
+        for port in 0..=MAX_DETOURS as u16 {
+            let addr = SocketAddr::from(([10, 0, 0, 2], port));
+            routes.insert(addr, port.into(), Route::Stream, &mut cx);
+        }
+        assert_eq!(routes.detours.len(), MAX_DETOURS);
+        assert_eq!(cx.counters.evicted_detours, 1);
     }
 }

@@ -193,9 +193,10 @@ impl Redial {
         result: Result<Wire, StreamFailure>,
         cx: &Cx,
     ) {
-        use StreamFailure::{Refused, TimedOut, Unreachable};
         let count = self.fruitless.remove(&addr).map_or(0, |it| it.0);
-        if !matches!(result, Err(Refused | Unreachable | TimedOut)) {
+        if !result
+            .is_err_and(|failure| failure.is_rejection() || failure == StreamFailure::TimedOut)
+        {
             let wire = result.unwrap_or(cx.unknown_peer_wire());
             let backoff = MAX_SEED_BACKOFF.min(count + 1);
             self.fruitless.insert(addr, (backoff, wire));

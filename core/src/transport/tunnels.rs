@@ -136,6 +136,7 @@ impl Transport {
             && let Some((oldest, _)) = self.tunnels.pop_first()
         {
             close(oldest, cx);
+            cx.counters.evicted_tunnels += 1;
         }
         let mut lifetime = cx.params.stream_timeout;
         if waiting.is_some() {

@@ -4,6 +4,7 @@
 //! per datagram, but only with dozens queued, and a normal wake-up finds less than one
 //! (`docs/reference/figures.md`, "Nodes in a program").
 
+mod refusals;
 mod streams;
 mod task;
 
@@ -15,8 +16,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use tracing::{Instrument as _, debug};
+use tracing::{Instrument as _, debug, warn};
 
+use self::refusals::Refusals;
 use self::streams::Streams;
 use crate::command::{Command, Commands};
 use crate::driver::seeds::SeedWatcher;
@@ -56,6 +58,7 @@ pub struct EventLoop<R: Runtime> {
     seeds: SeedWatcher,
     received: Box<[u8]>,
     output: Vec<u8>,
+    refusals: Refusals,
     _counted: Counted,
     /// Dropped last, because that signals the end.
     driver: Driver,
@@ -97,6 +100,7 @@ impl<R: Runtime> EventLoop<R> {
             seeds: inputs.seeds,
             received: vec![0; MAX_DATAGRAM].into(),
             output: Vec::new(),
+            refusals: Refusals::default(),
             _counted: Counted::new(),
             driver,
         }
@@ -210,15 +214,17 @@ impl<R: Runtime> EventLoop<R> {
     /// Sends the output. A datagram that the system refuses is dropped and counted.
     fn send(&mut self, to: SocketAddr) {
         let to = sendable(to, self.bound);
-        match self.datagrams.try_send(&self.output, to) {
-            Ok(_) => {}
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                self.driver.counters.send_buffer_full += 1;
-            }
-            Err(error) => {
-                self.driver.counters.send_errors += 1;
-                debug!(%to, len = self.output.len(), %error, "datagram not sent");
-            }
+        let Err(error) = self.datagrams.try_send(&self.output, to) else {
+            return;
+        };
+        if error.kind() == io::ErrorKind::WouldBlock {
+            self.driver.counters.send_buffer_full += 1;
+        } else {
+            self.driver.counters.send_errors += 1;
+            debug!(%to, len = self.output.len(), %error, "datagram not sent");
+        }
+        if let Some(warning) = self.refusals.note(to, &error, self.driver.now()) {
+            warn!(target: "serf", "{warning}");
         }
     }
 

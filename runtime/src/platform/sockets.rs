@@ -11,11 +11,11 @@ use crate::api::error::BindError;
 /// Log filters name this target, so it does not follow the module's path.
 const TARGET: &str = "serf_runtime::sockets";
 
-/// The requested size of the receive buffer, which absorbs input while the driver is not running.
-const RECEIVE_BUFFER: usize = 2 * 1024 * 1024;
-
-/// The least size of the send buffer. On macOS and FreeBSD it limits a datagram, by default to 9,216 bytes.
-const SEND_BUFFER: usize = 128 * 1024;
+/// The requested size of each buffer of the UDP socket.
+///
+/// The receive buffer absorbs input while the driver is not running. The send buffer holds the datagrams to dead
+/// hosts of the same subnet for the 3 s in which Linux waits for ARP, and must have room for live peers meanwhile.
+const BUFFER: usize = 2 * 1024 * 1024;
 
 /// Attempts to find a port that is free for both protocols.
 const PORT_TRIES: usize = 10;
@@ -99,20 +99,23 @@ fn bind_tcp(addr: SocketAddr) -> io::Result<TcpListener> {
 
 fn bind_udp(addr: SocketAddr) -> io::Result<UdpSocket> {
     let socket = open(addr, Type::DGRAM, Protocol::UDP)?;
-    // Some systems reject an excessive size, and others clamp it.
-    let mut size = RECEIVE_BUFFER;
-    while size > 0 && socket.set_recv_buffer_size(size).is_err() {
-        size /= 2;
-    }
+    enlarge(|size| socket.set_recv_buffer_size(size));
     let got = socket.recv_buffer_size().unwrap_or(0);
-    tracing::debug!(target: TARGET, asked = RECEIVE_BUFFER, got, "UDP receive buffer");
-    if socket.send_buffer_size().is_ok_and(|it| it < SEND_BUFFER)
-        && let Err(error) = socket.set_send_buffer_size(SEND_BUFFER)
-    {
-        tracing::debug!(target: TARGET, %error, "cannot enlarge the UDP send buffer");
-    }
+    tracing::debug!(target: TARGET, asked = BUFFER, got, "UDP receive buffer");
+    enlarge(|size| socket.set_send_buffer_size(size));
+    let got = socket.send_buffer_size().unwrap_or(0);
+    tracing::debug!(target: TARGET, asked = BUFFER, got, "UDP send buffer");
     bind_exclusive(&socket, addr, |_| Ok(()))?;
     Ok(socket.into())
+}
+
+/// Sets a buffer to the largest size up to [`BUFFER`] that is accepted. Some systems reject an excessive size, and
+/// others clamp it.
+fn enlarge(set_size: impl Fn(usize) -> io::Result<()>) {
+    let mut size = BUFFER;
+    while size > 0 && set_size(size).is_err() {
+        size /= 2;
+    }
 }
 
 /// Binds the socket, unless another has exactly this address.
@@ -258,6 +261,16 @@ mod tests {
             let first = Sockets::bind(addr("127.0.0.1:0")).unwrap().addr;
             Sockets::bind(first).is_ok()
         }));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_send_buffer_is_as_large_as_the_system_allows() {
+        let largest = Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap();
+        largest.set_send_buffer_size(2 << 20).unwrap();
+        let sockets = Sockets::bind(addr("127.0.0.1:0")).unwrap();
+        let size = Socket::from(sockets.udp).send_buffer_size().unwrap();
+        assert_eq!(size, largest.send_buffer_size().unwrap());
     }
 
     #[test]

@@ -56,7 +56,9 @@ fn only_a_refused_connection_is_a_refusal() {
         (io::ErrorKind::ConnectionRefused, StreamFailure::Refused),
         (io::ErrorKind::TimedOut, StreamFailure::TimedOut),
         (io::ErrorKind::HostUnreachable, StreamFailure::Unreachable),
-        (io::ErrorKind::PermissionDenied, StreamFailure::Other),
+        (io::ErrorKind::InvalidInput, StreamFailure::Unreachable),
+        (io::ErrorKind::PermissionDenied, StreamFailure::Prohibited),
+        (io::ErrorKind::OutOfMemory, StreamFailure::Other),
     ] {
         assert_eq!(StreamFailure::from(&io::Error::from(kind)), expected);
     }

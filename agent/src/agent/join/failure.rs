@@ -36,7 +36,9 @@ fn describe_failure(failure: &SeedFailure) -> String {
     };
     let ip = addr.ip();
     match reason {
-        SeedFailureReason::Exchange(StreamFailure::Refused | StreamFailure::Unreachable) => {
+        SeedFailureReason::Exchange(
+            StreamFailure::Refused | StreamFailure::Unreachable | StreamFailure::Prohibited,
+        ) => {
             format!("Failed to join {ip}: dial tcp {addr}: connect: {reason}")
         }
         SeedFailureReason::Exchange(StreamFailure::TimedOut) => {
