@@ -19,6 +19,7 @@ import sys
 import time
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "agents"))
 from testbed.hosts import run
 
 ROOT = Path(__file__).resolve().parents[2]
