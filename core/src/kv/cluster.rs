@@ -20,9 +20,6 @@ use crate::time::Instant;
 use crate::wire::message::RawName;
 use crate::wire::native::{Items, append_item};
 
-/// Tombstones do not expire, so a node may be offline for any time. Only their number is limited.
-const MAX_TOMBSTONES: usize = 10_000;
-
 const SKEW_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -129,7 +126,7 @@ impl ClusterKeys {
             latest.extend(after.as_ref().map(|it| it[order].clone()));
         }
         for (order, other) in [(0, 1), (1, 0)] {
-            if self.tombstones[order].len() > MAX_TOMBSTONES
+            if self.tombstones[order].len() > ClusterState::REMEMBERED_DELETIONS
                 && let Some((_, key)) = self.tombstones[order].pop_first()
                 && tombstone(state, &key)
                     .is_some_and(|it| !self.tombstones[other].contains(&it[other]))

@@ -24,7 +24,8 @@ impl States {
         cx.check_running()?;
         saved.iter().try_for_each(|(key, _)| check_key(key))?;
         let store = self.store();
-        let saved = &saved.without_orphans(&store.cluster.state);
+        let saved = saved.without_orphans(&store.cluster.state);
+        let saved = &saved.shed_copies(state_limit(cx), &NodeState::default());
         check_state_size(saved, cx)?;
         let _ = store.clock.adopt(saved.upto());
         let before = store.get(cx.me).generation();
@@ -61,8 +62,10 @@ impl States {
         let store = self.store();
         let own = store.get(cx.me);
         let version = store.clock.time();
-        let next =
-            (scope != StateScope::Cluster).then(|| own.write(scope, writes, version, cx.now));
+        let next = (scope != StateScope::Cluster).then(|| {
+            let next = own.write(scope, writes, version, cx.now);
+            next.shed_copies(state_limit(cx), &own)
+        });
         if let Some(next) = next.as_ref().filter(|it| it.size() > own.size()) {
             check_state_size(next, cx)?;
         }

@@ -150,7 +150,12 @@ impl Persistence {
     pub(crate) fn leaves(&mut self, node: &Node) {
         if let Some(snapshot) = &mut self.snapshot {
             snapshot.recorder.clocks(node, &mut snapshot.records);
+            // A leave resets the clocks. Without this one, the next run would accept replayed queries.
+            let asked = node.query_time().before(1).get();
             snapshot.records.push(Record::Leave);
+            snapshot
+                .records
+                .extend((asked > 0).then_some(Record::QueryClock(asked)));
             snapshot.write();
         }
     }

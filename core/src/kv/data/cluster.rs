@@ -116,6 +116,10 @@ impl ClusterState {
     /// The [size](Self::size) above which a node refuses writes that add to it.
     pub const SIZE_LIMIT: usize = 2 << 20;
 
+    /// How many of the latest deletions a node remembers. They do not expire, so a node may be offline for
+    /// any time, but one that has missed more deletions brings the older keys back.
+    pub const REMEMBERED_DELETIONS: usize = 10_000;
+
     /// Returns the value of a key.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {

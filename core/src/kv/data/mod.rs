@@ -87,6 +87,15 @@ impl NodeState {
         self.size
     }
 
+    /// Returns the [size](Self::size) without the copies that [`StateScope::Both`] has written, which make
+    /// way for other keys. Only the state's owner knows which values are copies.
+    #[must_use]
+    pub fn size_without_copies(&self) -> usize {
+        let copies = self.iter().filter(|(_, it)| it.is_copy);
+        let sizes = copies.map(|(key, it)| size(key, Some(it.text())));
+        self.size - sizes.sum::<usize>()
+    }
+
     /// Returns the values to save for a restart: all but defaults and those with a TTL.
     pub fn durable(&self) -> impl Iterator<Item = (&str, &StateValue)> {
         self.iter()
@@ -122,6 +131,35 @@ impl NodeState {
             }
         }
         next.settle()
+    }
+
+    /// If the state exceeds `limit` bytes, removes copies of cluster keys, oldest first, until it takes half
+    /// of that or has none left. A key that peers know from `published` leaves a tombstone.
+    pub(crate) fn shed_copies(mut self, limit: usize, published: &Self) -> Self {
+        if self.size <= limit {
+            return self;
+        }
+        let copies = self.entries.iter();
+        let copies = copies.filter(|(_, it)| it.is_copy && it.text.is_some());
+        let mut copies: Vec<_> = copies.map(|(key, it)| (it.version, key.clone())).collect();
+        copies.sort();
+        let mut copies = copies.into_iter().map(|(_, key)| key).peekable();
+        // Tombstones take space too, so one pass may not be enough.
+        while self.size > limit / 2 && copies.peek().is_some() {
+            let mut excess = self.size - limit / 2;
+            while excess > 0
+                && let Some(key) = copies.next()
+                && let Some(copy) = self.entries.remove(&key)
+            {
+                excess = excess.saturating_sub(size(&key, Some(copy.text())));
+                if published.entries.contains_key(&key) {
+                    let tombstone = StateValue::new(None, self.upto, None);
+                    self.entries.insert(key, tombstone);
+                }
+            }
+            self = self.settle();
+        }
+        self
     }
 
     /// Returns true if the value was written together with a cluster key that no longer exists.

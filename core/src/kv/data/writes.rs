@@ -17,7 +17,8 @@ pub enum StateScope {
     /// The cluster's keys. They outlive this node and have no TTL. Each key replicates independently.
     Cluster,
     /// Both, except that a value with a TTL is only local. When any node deletes the cluster's key,
-    /// this node removes its own copy.
+    /// this node removes its own copy. It also removes its oldest copies when its keys would exceed
+    /// [`state_size_limit`](crate::Config::state_size_limit), so they never cause a write to be refused.
     Both,
 }
 

@@ -350,3 +350,46 @@ fn a_fast_clock_s_older_value_does_not_return_shortly_before_the_overruled_time(
     cluster.join_to(2, 0);
     cluster.assert_max("corrected");
 }
+
+#[test]
+fn copies_of_cluster_keys_make_way_for_any_write() {
+    let mut cluster = Cluster::with_years(&[56; 2]);
+    cluster.join_first();
+    let write = |cluster: &mut Cluster, scope, writes: StateWrites| {
+        let written = cluster.nodes[0].write_state(scope, &writes, cluster.now);
+        cluster.run(SECOND);
+        written.map(drop)
+    };
+    let own = |key: &str, len| StateWrites::new().set(key, "x".repeat(len));
+    assert_eq!(
+        write(&mut cluster, StateScope::Local, own("fact", 9)),
+        Ok(())
+    );
+    for batch in 0..30 {
+        let keys = (0..50).map(|n| format!("tenant/{batch}/{n}"));
+        let writes = keys.fold(StateWrites::new(), |it, key| it.set(key, "v".repeat(batch)));
+        assert_eq!(write(&mut cluster, StateScope::Both, writes), Ok(()));
+    }
+    let state = cluster.nodes[0].own_state().expect("written");
+    assert!(state.get("tenant/0/0").is_none() && state.get("tenant/29/49").is_some());
+
+    assert_eq!(
+        write(&mut cluster, StateScope::Local, own("big", 60_000)),
+        Ok(())
+    );
+    assert_eq!(
+        write(&mut cluster, StateScope::Both, own("late", 9_000)),
+        Ok(())
+    );
+    let refused = write(&mut cluster, StateScope::Local, own("more", 9_000));
+    assert!(matches!(refused, Err(CommandError::StateTooLarge { .. })));
+
+    cluster.run(5 * SECOND);
+    assert_eq!(cluster.keys(1).iter().count(), 1501);
+    let writer = cluster.nodes[0].local().name().clone();
+    for node in &cluster.nodes {
+        let state = node.state(&writer).expect("replicated");
+        let keys = state.iter().map(|(key, _)| key);
+        assert_eq!(Vec::from_iter(keys), ["big", "fact"]);
+    }
+}

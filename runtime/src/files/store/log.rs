@@ -90,6 +90,11 @@ impl Log {
         entries.cloned().unwrap_or_default()
     }
 
+    pub(super) fn tables(&self) -> impl Iterator<Item = &str> {
+        let names = self.tables.keys();
+        names.filter_map(|name| str::from_utf8(name).ok())
+    }
+
     /// Makes a transaction durable. After an error, a restart finds either all of it or none.
     pub(super) fn commit(&mut self, transaction: &Transaction) -> io::Result<()> {
         if let Repair::SetAside(bytes) = &self.repair {

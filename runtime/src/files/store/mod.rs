@@ -21,6 +21,7 @@ mod tests;
 mod transaction;
 mod writer;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 use std::{fs, io};
@@ -174,6 +175,13 @@ impl Store {
     #[must_use]
     pub fn load(&self, table: &str) -> Entries {
         self.0.writer.load(table)
+    }
+
+    /// Returns the names of all tables, of which some may be empty. Like [`load`](Self::load), this waits
+    /// for a commit that is in flight.
+    #[must_use]
+    pub fn tables(&self) -> BTreeSet<String> {
+        self.0.writer.tables()
     }
 
     /// Queues a transaction without blocking. Failures appear in the log and in [`status`](Self::status).

@@ -1,5 +1,6 @@
 //! Collects transactions, commits them together, and retries after a failure.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -79,6 +80,15 @@ impl Writer {
             };
         }
         entries
+    }
+
+    pub(super) fn tables(&self) -> BTreeSet<String> {
+        let log = lock(&self.log);
+        let state = lock(&self.state);
+        let pending = state.pending.changes.keys().map(|(table, _)| *table);
+        let mut names: BTreeSet<_> = pending.map(str::to_owned).collect();
+        names.extend(log.tables().map(str::to_owned));
+        names
     }
 
     pub(super) fn push(&self, transaction: Transaction) {
