@@ -60,6 +60,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: serf
+      # The alert rules need a job whose name begins with "serf"; the guide to containers has the relabelling.
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7374"

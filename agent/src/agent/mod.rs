@@ -24,14 +24,14 @@ use std::time::{Instant, SystemTime};
 use serf_core::{Event, MemberEvent, UserEvent};
 use serf_tokio::files::Store;
 use serf_tokio::{CallError, Handle, JoinError, Joined, Stats, Stopped};
-use tokio::sync::{Notify, broadcast};
+use tokio::sync::{Notify, broadcast, watch};
 
 use crate::cluster::catalogue::{Catalogue, STABLE_AFTER};
 use crate::cluster::catch_up::CatchUp;
 use crate::config::{Secrets, Settings};
 use crate::diagnostics::reachability::Reporter;
-use crate::handler::Handlers;
 use crate::handler::event::AgentEvent;
+use crate::handler::{Handlers, Responders};
 use crate::monitoring::log::Log;
 use crate::monitoring::telemetry::{Reading, Telemetry, of_health, of_process, of_services};
 use crate::security::bans::Bans;
@@ -42,7 +42,7 @@ use health::{Health, Signs, address, minority, readiness};
 use operations::{diagnosis, rotation};
 use publish::announcer::Announcer;
 use reports::story::Stories;
-use reports::{audit, lossy};
+use reports::{audit, deletions, lossy};
 
 pub(crate) use join::describe as describe_join_error;
 
@@ -63,10 +63,12 @@ pub(crate) struct Agent {
     pub(crate) verifier: Arc<Verifier>,
     /// User events that passed the verifier, before coalescing.
     accepted: broadcast::Sender<UserEvent>,
-    /// Token that RPC clients must show; empty for none.
-    pub(crate) rpc_auth: String,
-    pub(crate) secrets: Secrets,
+    /// The tokens in effect. A reload replaces them.
+    pub(crate) secrets: watch::Sender<Secrets>,
+    /// The RPC clients that may answer queries.
+    pub(crate) responders: Arc<Responders>,
     drains: audit::Drains,
+    deletions: deletions::Deletions,
     pub(crate) stories: Arc<Stories>,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) announcer: Arc<Announcer>,
@@ -110,15 +112,16 @@ impl Agent {
             bans: Bans::new(handle.clone(), node_store.clone()),
             reporter: Reporter::new(handle.clone()),
             surveys: diagnosis::Surveys::default(),
+            responders: Responders::new(handle.clone()),
             handle,
             log,
             events: broadcast::Sender::new(EVENTS_KEPT),
             handlers: Arc::new(handlers.with_store(node_store.clone())),
             verifier: Arc::new(Verifier::new(node_store)),
             accepted: broadcast::Sender::new(EVENTS_KEPT),
-            rpc_auth: settings.rpc_auth.clone(),
-            secrets: Secrets::default(),
+            secrets: watch::Sender::default(),
             drains: audit::Drains::default(),
+            deletions: deletions::Deletions::default(),
             stories: Arc::default(),
             telemetry: Arc::default(),
             announcer: Arc::new(announcer),
@@ -139,12 +142,17 @@ impl Agent {
         }
     }
 
-    /// Adds the settings about secrets, and logs their warnings.
-    pub(crate) fn with_secrets(self, secrets: Secrets) -> Self {
+    /// Switches to these tokens, which disconnects the clients of earlier ones, and logs new warnings.
+    pub(crate) fn set_secrets(&self, secrets: &Secrets) {
+        let inherited = std::env::var("SERF_RPC_AUTH").unwrap_or_default();
+        self.handlers
+            .set_rpc_auth(secrets.tokens.for_handlers(&inherited));
+        let before = self.secrets.send_replace(secrets.clone());
         for warning in &secrets.warnings {
-            tracing::warn!(target: "agent", "{warning}");
+            if !before.warnings.contains(warning) {
+                tracing::warn!(target: "agent", "{warning}");
+            }
         }
-        Self { secrets, ..self }
     }
 
     /// Joins a cluster; with `replay` its recent user events are delivered, too.
@@ -198,6 +206,7 @@ impl Agent {
         self.losses.note(event, &self.stories);
         self.signs.note(event);
         self.rotation.note(event);
+        self.deletions.note(event);
         self.drains.note(self.handle.name(), event);
         if let Some(member) = self.catalogue.record(event) {
             let cause = format!(
@@ -243,7 +252,9 @@ impl Agent {
             let warning = format!("template: updating {destination} fails; the log has the cause");
             health = health.warning(Some(warning));
         }
-        health.warnings.extend_from_slice(&self.secrets.warnings);
+        health
+            .warnings
+            .extend_from_slice(&self.secrets.borrow().warnings);
         let store = self.store.as_ref().and_then(|it| it.status().trouble);
         let snapshot = stats.snapshot.as_ref().and_then(|it| it.trouble.as_ref());
         health

@@ -8,8 +8,9 @@ use super::command::{Failure, Run, interrupts};
 use super::go_syntax::Alone;
 use super::output::say;
 use super::remote::{Remote, failed};
+use crate::rpc::ClientError;
 use crate::rpc::codec::Decode;
-use crate::rpc::protocol::LogRecord;
+use crate::rpc::protocol::{LogRecord, error};
 
 /// Shows an agent's recent log, then streams its log and events. The level may be more verbose than
 /// the agent's own.
@@ -29,10 +30,14 @@ pub(super) struct Monitor {
 impl Run for Monitor {
     async fn run(self) -> Result<ExitCode, Failure> {
         let client = self.remote.connect().await?;
-        let mut events = client
-            .stream("*")
-            .await
-            .map_err(failed("Error starting stream"))?;
+        // Without `passive`, queries would wait for an answer from here. Earlier agents do not know it.
+        let events = match client.stream("*,passive").await {
+            Err(ClientError::Server(text)) if text == error::INVALID_FILTER => {
+                client.stream("*").await
+            }
+            started => started,
+        };
+        let mut events = events.map_err(failed("Error starting stream"))?;
         let mut log = client
             .monitor(&self.log_level)
             .await

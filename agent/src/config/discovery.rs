@@ -10,6 +10,8 @@ use crate::discovery::dns;
 use crate::discovery::service::{self, Origin, Service};
 use crate::discovery::template::{self, Template};
 
+const MAX_DNS_TTL: Duration = Duration::from_secs(24 * 3600);
+
 /// The validated settings for discovery.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Discovery {
@@ -22,10 +24,7 @@ pub(crate) struct Discovery {
     pub(crate) doubt_timeout: Duration,
     /// Whether instances are judged by connecting to them from this agent.
     pub(crate) verify_backends: bool,
-    /// The listen address and the domain of the DNS server.
-    pub(crate) dns: Option<(String, String)>,
-    /// The token for HTTP writes. If it is empty, all writes are refused.
-    pub(crate) http_auth: String,
+    pub(crate) dns: Option<dns::Settings>,
     /// Further host names that the HTTP server accepts.
     pub(crate) http_hosts: Vec<String>,
 }
@@ -50,6 +49,13 @@ impl Extensions {
         if !dns::is_domain(&domain) {
             return Err(format!(
                 "Invalid dns_domain: '{domain}' (expected a name such as serf or cluster.example)"
+            ));
+        }
+        let ttl = self.dns_ttl.0;
+        if ttl.subsec_nanos() > 0 || ttl > MAX_DNS_TTL {
+            return Err(format!(
+                "Invalid dns_ttl: {} (expected whole seconds, up to 24h)",
+                self.dns_ttl
             ));
         }
         if let Some(host) = self.http_hosts.iter().find(|it| !is_host_pattern(it)) {
@@ -77,8 +83,12 @@ impl Extensions {
             doubt_below,
             doubt_timeout: self.doubt_timeout.0,
             verify_backends: self.verify_backends,
-            dns: (!self.dns_addr.is_empty()).then_some((self.dns_addr, domain)),
-            http_auth: self.http_auth,
+            dns: (!self.dns_addr.is_empty()).then_some(dns::Settings {
+                addr: self.dns_addr,
+                domain,
+                ttl,
+                region_tag: self.dns_region_tag,
+            }),
             http_hosts: self.http_hosts,
         })
     }
@@ -201,6 +211,7 @@ mod tests {
             ),
             (r#"{"http_hosts": ["a:80"]}"#.to_owned(), "without a scheme or port"),
             (r#"{"http_hosts": ["*"]}"#.to_owned(), "Invalid http_hosts: '*'"),
+            (r#"{"dns_ttl": "1500ms"}"#.to_owned(), "expected whole seconds"),
             (r#"{"doubt_below": 2}"#.to_owned(), "expected 0 to 1"),
             (
                 r#"{"dns_domain": "a_b"}"#.to_owned(),

@@ -38,9 +38,13 @@ config! {
         detection_time: GoDuration,
         dns_addr: String,
         dns_domain: String,
+        dns_region_tag: String,
+        dns_ttl: GoDuration,
         encrypt_key_file: String,
         rpc_read_auth: String,
         http_auth: String,
+        http_read_auth: String,
+        adopt_snapshot: String,
         http_hosts: Vec<String>,
         forget_after: GoDuration,
         handler_wait: GoDuration,
@@ -87,6 +91,7 @@ impl Extensions {
             doubt_below: Some(0.5),
             doubt_timeout: seconds(15 * 60),
             dns_domain: "serf".to_owned(),
+            dns_region_tag: "region".to_owned(),
             handler_wait: seconds(10),
             handler_stop_timeout: Some(seconds(10)),
             packet_size: Some(serf_core::Config::lan().packet_budget),
@@ -103,7 +108,11 @@ impl Extensions {
         for service in &mut shown.services {
             service.hide_secrets(HIDDEN);
         }
-        for token in [&mut shown.http_auth, &mut shown.rpc_read_auth] {
+        for token in [
+            &mut shown.http_auth,
+            &mut shown.http_read_auth,
+            &mut shown.rpc_read_auth,
+        ] {
             if !token.is_empty() {
                 HIDDEN.clone_into(token);
             }

@@ -1,19 +1,24 @@
-//! The gossip keys and tokens that [`Settings`] has no field for, and those that were left empty.
+//! The tokens, the gossip keys that [`Settings`] has no field for, and warnings about missing protection.
 
 use serf_core::keyring::{Key, Keyring};
 use zeroize::Zeroizing;
 
 use super::{Document, Settings};
+use crate::discovery::service::Definition;
+use crate::handler::EventFilter;
+use crate::security::tokens::Tokens;
 
 /// The keys that enable encryption.
 const KEY_SOURCES: [&str; 3] = ["encrypt_key", "encrypt_key_file", "keyring_file"];
 
+const NO_SNAPSHOT: &str = "no-snapshot: after a restart of all members, recorded datagrams can run this agent's \
+     handlers again, unless they need a signature; set snapshot_path";
+
 /// The validated settings about secrets.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Secrets {
-    /// The token of RPC clients that may only read; empty for none.
-    pub(crate) rpc_read_auth: String,
-    /// Warnings for `/healthz`, about protection that is off because its variable is empty.
+    pub(crate) tokens: Tokens,
+    /// Warnings for `/healthz`, about protection that is off.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -51,26 +56,48 @@ impl Document {
                 warnings.push(format!(
                     "empty-secret: {key} is set but empty, so RPC needs no token"
                 ));
+            } else if key == "http_read_auth" && self.extensions.http_read_auth.is_empty() {
+                warnings.push(format!(
+                    "empty-secret: {key} is set but empty, so HTTP reads need no token"
+                ));
             }
         }
-        Ok(Secrets {
-            rpc_read_auth,
-            warnings,
-        })
+        if is_encrypted(settings) && runs_replays(settings) {
+            warnings.push(NO_SNAPSHOT.to_owned());
+        }
+        let tokens = Tokens {
+            rpc: settings.rpc_auth.clone(),
+            rpc_read: rpc_read_auth,
+            http: self.extensions.http_auth.clone(),
+            http_read: self.extensions.http_read_auth.clone(),
+        };
+        Ok(Secrets { tokens, warnings })
     }
 
-    /// Returns the configured key and tokens as they are written. Those that are not set are empty.
+    /// Returns the configured key, tokens and credentials of checks as they are written. Those that are not set are empty.
     pub(crate) fn secret_texts(&self) -> Vec<Zeroizing<String>> {
         let texts = [
             &*self.config.encrypt_key,
             &self.config.rpc_auth,
             &self.extensions.rpc_read_auth,
             &self.extensions.http_auth,
+            &self.extensions.http_read_auth,
         ];
+        let services = self.extensions.services.iter();
+        let texts = texts.into_iter().map(String::as_str);
         texts
+            .chain(services.flat_map(Definition::credentials))
             .map(|text| Zeroizing::new(text.trim().to_owned()))
-            .into()
+            .collect()
     }
+}
+
+/// Returns whether the agent has handlers of user events or queries, and forgets at a restart which it has seen.
+fn runs_replays(settings: &Settings) -> bool {
+    let snapshot = settings.snapshot.as_ref();
+    let remembers = snapshot.is_some_and(|path| path.is_file() || !path.exists());
+    let mut scripts = settings.event_handlers.iter();
+    !remembers && scripts.any(|script| !matches!(script.filter, EventFilter::Member(_)))
 }
 
 /// Reads keys that are separated by white space. The first is the primary key.

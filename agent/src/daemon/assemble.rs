@@ -24,7 +24,7 @@ pub(super) fn open_store(loaded: &mut Loaded) -> Result<Option<Store>, String> {
     );
     let store = store.map_err(|error| error.to_string())?;
     if let Some(store) = &store {
-        owner::claim(store, &mut loaded.settings)?;
+        owner::claim(store, loaded)?;
     }
     Ok(store)
 }
@@ -57,8 +57,8 @@ pub(super) async fn assemble(
     let handlers = Handlers::new(scripts, loaded.timeouts, name, announced.tags());
     let announcer = Announcer::new(handle.clone(), services, loaded.own_tags(), settings);
     let catalogue = catalogue::start(handle.clone(), settings, discovery, store.clone());
-    let agent = Agent::new(handle, log, handlers, settings, announcer, catalogue, store)
-        .with_secrets(loaded.secrets.clone());
+    let agent = Agent::new(handle, log, handlers, settings, announcer, catalogue, store);
+    agent.set_secrets(&loaded.secrets);
     configure_state(&agent.handle, &BTreeMap::new(), &loaded.state)
         .await
         .map_err(|error| format!("Failed to start the Serf agent: state: {error}"))?;

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 
 use super::addresses;
 use super::console::shown_addr;
 use crate::agent::Agent;
 use crate::agent::events::verified::EventSender;
 use crate::agent::operations::diagnosis::Observer;
-use crate::config::Discovery;
+use crate::config::{Discovery, Secrets};
 use crate::diagnostics::demo::Demo;
 use crate::server::http::{self, Access, Backend};
 
@@ -24,21 +25,23 @@ pub(super) async fn start(
         .map_err(|error| format!("Error starting HTTP listener: listen tcp {addr}: {error}"))?;
     let shown = shown_addr(addr, listener.local_addr().ok());
     tracing::info!(target: "agent", "HTTP listener at {shown}");
-    let mut names = http::names(agent.handle.name(), addr, discovery.dns.as_ref());
+    let domain = discovery.dns.as_ref().map(|dns| dns.domain.as_str());
+    let mut names = http::names(agent.handle.name(), addr, domain);
     names.extend_from_slice(&discovery.http_hosts);
-    let access = Access {
-        token: match &demo {
-            Some(demo) => demo.token.clone(),
-            None => discovery.http_auth.clone(),
-        },
-        names,
-    };
+    let mut secrets = agent.secrets.subscribe();
+    if let Some(demo) = &demo {
+        let mut fixed = Secrets::default();
+        fixed.tokens.http.clone_from(&demo.token);
+        (_, secrets) = watch::channel(fixed);
+    }
+    let access = Access { secrets, names };
     let for_conditions = Arc::clone(agent);
     let for_health = Arc::clone(agent);
     let for_metrics = Arc::clone(agent);
     let for_readiness = Arc::clone(agent);
     let backend = Backend {
         snapshots: agent.catalogue().snapshots(),
+        usage: agent.catalogue().usage(),
         stories: Arc::clone(&agent.stories),
         events: agent.accepted_events(),
         sender: EventSender(Arc::clone(agent)),

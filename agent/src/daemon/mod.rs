@@ -4,7 +4,7 @@
 //! - `run`: the order of `start`, `reload` and `stop`
 //! - `source`, `preflight`: reading the configuration; what would make a start fail
 //! - `addresses`, `network`, `handover`: configured addresses; the host's; restarting when that changes
-//! - `owner`: recognising the files of another node
+//! - `owner`: recognising the files of another node or cluster
 //! - `assemble`: building the agent around its node
 //! - `node`, `catalogue`, `http`: starting those parts
 //! - `signals`, `supervisor`, `reaper`, `console`: the surroundings of the process

@@ -1,10 +1,12 @@
 //! Starts the node on the runtime that the operator has chosen.
 //!
-//! The handle crosses threads, so that the rest of the agent does not know which one it is.
+//! The node always has a thread of its own, so no work of the agent delays its probes, however large the
+//! cluster. The handle crosses threads, so that the rest of the agent does not know which runtime it is.
 
 use serf_tokio::{BindError, Events, Handle, Options};
 
 use crate::config::Runtime;
+use crate::system::worker;
 use crate::text::refusal;
 
 /// Starts the node.
@@ -13,12 +15,20 @@ use crate::text::refusal;
 /// Returns a message for the operator if an option is invalid or the runtime is unavailable.
 pub(super) async fn start(runtime: Runtime, options: Options) -> Result<(Handle, Events), String> {
     match runtime {
-        Runtime::Tokio => said(serf_tokio::bind_with_events(options).await),
+        Runtime::Tokio => on_tokio(options).await,
         #[cfg(feature = "smol")]
         Runtime::Smol => said(serf_smol::bind_with_events(options).await),
         #[cfg(all(feature = "glommio", target_os = "linux"))]
         Runtime::Glommio => glommio::start(options).await,
     }
+}
+
+async fn on_tokio(options: Options) -> Result<(Handle, Events), String> {
+    let runtime = worker::spawn("serf-node");
+    let runtime =
+        runtime.map_err(|error| format!("cannot start a thread for the node: {error}"))?;
+    let started = runtime.spawn(serf_tokio::bind_with_events(options)).await;
+    said(started.map_err(|panicked| panicked.to_string())?)
 }
 
 fn said<T>(result: Result<T, BindError>) -> Result<T, String> {

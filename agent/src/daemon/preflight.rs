@@ -19,6 +19,7 @@ use crate::config::Settings;
 use crate::monitoring::syslog::Syslog;
 use crate::rpc::stream::socket_path;
 use crate::security::signing::Policy;
+use crate::system::secrets;
 use crate::text::refusal;
 
 /// The directories that the systemd unit creates before it starts the agent.
@@ -38,6 +39,11 @@ impl Source {
         let loaded = self.read()?;
         loaded.discovery.verify_templates()?;
         check(&loaded).await?;
+        // A secret may also stand in another key, such as a handler's command line.
+        loaded.hide_secrets();
+        let effective = self.merge()?.effective(&host_name());
+        let effective =
+            String::from_utf8_lossy(&secrets::redact_data(effective.as_bytes())).into_owned();
         let mut warnings = loaded.settings.warnings;
         warnings.extend(
             loaded
@@ -52,7 +58,7 @@ impl Source {
             ));
         }
         Ok(Checked {
-            effective: self.merge()?.effective(&host_name()),
+            effective,
             warnings,
         })
     }
@@ -148,7 +154,7 @@ async fn listeners(loaded: &Loaded) -> Vec<Result<(), String>> {
     for (key, text) in [
         ("rpc_addr", rpc_addr),
         ("http_addr", settings.http_addr.as_ref()),
-        ("dns_addr", loaded.discovery.dns.as_ref().map(|it| &it.0)),
+        ("dns_addr", loaded.discovery.dns.as_ref().map(|it| &it.addr)),
     ] {
         if let Some(text) = text {
             let addr = addresses::listener(text).await;

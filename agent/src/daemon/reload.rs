@@ -46,7 +46,8 @@ impl Started {
 
     /// Applies the local settings. The returned future publishes the rest and completes the report.
     async fn apply(&mut self, new: Loaded) -> impl Future<Output = ReloadResponse> + use<> {
-        new.hide_secrets(&self.agent.log);
+        new.hide_secrets();
+        self.agent.set_secrets(&new.secrets);
         let wanted = self.agent.announcer.with_services(&new.settings.tags);
         let local = self.agent.handle.local().await;
         let tags_differ = local.is_ok_and(|local| local.tags() != wanted);

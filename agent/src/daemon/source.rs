@@ -13,8 +13,8 @@ use crate::agent::publish::announcer::OwnTags;
 use crate::config::{Discovery, Document, RawConfig, Secrets, Settings, check_listener};
 use crate::diagnostics::scenario::Setup;
 use crate::handler::Timeouts;
-use crate::monitoring::log::Log;
 use crate::security::signing::Policy;
+use crate::system::secrets;
 
 /// The keys that a reload applies.
 const APPLIED_AT_ONCE: &[&str] = &[
@@ -33,6 +33,10 @@ const APPLIED_AT_ONCE: &[&str] = &[
     "require_signature",
     "signature_cluster",
     "signature_max_age",
+    "rpc_auth",
+    "rpc_read_auth",
+    "http_auth",
+    "http_read_auth",
     "log_level",
     "leave_on_terminate",
     "skip_leave_on_interrupt",
@@ -82,12 +86,20 @@ impl Loaded {
         }
     }
 
-    /// Keeps the configured keys and tokens out of the log.
-    pub(super) fn hide_secrets(&self, log: &Log) {
-        let mut secrets = self.document.secret_texts();
+    /// Keeps the configured keys and tokens out of all output.
+    pub(super) fn hide_secrets(&self) {
+        secrets::hide(self.document.secret_texts());
         let keys = self.settings.keyring.iter().flat_map(Keyring::keys);
-        secrets.extend(keys.map(Key::to_base64));
-        log.hide(secrets);
+        secrets::hide(keys.map(Key::to_base64));
+    }
+
+    pub(super) fn label(&self) -> &str {
+        &self.document.config.label
+    }
+
+    /// Returns the files of another cluster that the operator wants to adopt.
+    pub(super) fn adopted(&self) -> Option<&str> {
+        Some(self.document.extensions.adopt_snapshot.as_str()).filter(|it| !it.is_empty())
     }
 
     /// Describes an agent that starts with this configuration.
@@ -182,7 +194,7 @@ impl Source {
         }
         let limit = settings.protocol.state_size_limit;
         let discovery = extensions.clone().discovery(&settings.tags, limit)?;
-        let dns_addr = discovery.dns.as_ref().map(|(addr, _)| addr);
+        let dns_addr = discovery.dns.as_ref().map(|dns| &dns.addr);
         for (key, addr) in [
             ("http_addr", settings.http_addr.as_ref()),
             ("dns_addr", dns_addr),

@@ -9,11 +9,11 @@ use tokio::task::JoinHandle;
 use super::assemble::{assemble, open_store};
 use super::console::{Console, local_addr, shown_addr};
 use super::handover::Handover;
-use super::source::{Loaded, Source, host_name};
-use super::{addresses, http, network, reaper};
+use super::source::{Loaded, Source, host_name, read_keyring};
+use super::{addresses, http, network, owner, reaper};
 use crate::agent::health::{address, conditions, key_age};
 use crate::agent::join::mdns;
-use crate::agent::reports::{audit, dissemination, pings, storage};
+use crate::agent::reports::{audit, deletions, dissemination, pings, storage};
 use crate::agent::{Agent, events};
 use crate::config::Settings;
 use crate::diagnostics::demo::Demo;
@@ -27,6 +27,7 @@ use crate::monitoring::syslog::Syslog;
 use crate::monitoring::telemetry::{self, Sinks, StateUsage};
 use crate::rpc::stream::socket_path;
 use crate::server::rpc::{self, Listener};
+use crate::system::secrets;
 
 /// An agent whose parts all run.
 pub(super) struct Started {
@@ -57,7 +58,11 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let syslog = syslog.map_err(|error| format!("Syslog setup failed: {error}"))?;
     let bind = bind_address(settings, console).await?;
     let log = Log::new(settings.log_level, settings.log_format, syslog);
-    loaded.hide_secrets(&log);
+    loaded.hide_secrets();
+    if let Ok(Some(keyring)) = read_keyring(settings) {
+        // The first checks run before the node does.
+        secrets::hide_keyring(&keyring);
+    }
     log.install();
 
     console.status("Starting Serf agent...");
@@ -89,8 +94,8 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
         http::start(addr, &agent, discovery, demo).await?;
     }
 
-    if let Some((addr, domain)) = &discovery.dns {
-        start_dns(addr, domain, &agent).await?;
+    if let Some(settings) = &discovery.dns {
+        start_dns(settings, &agent).await?;
     }
 
     console.status("Serf agent running!");
@@ -122,6 +127,7 @@ fn spawn_watchers(agent: &Arc<Agent>, settings: &Settings) {
     tokio::spawn(address::watch(Arc::clone(agent)));
     tokio::spawn(audit::watch(Arc::clone(agent)));
     tokio::spawn(conditions::watch(Arc::clone(agent)));
+    tokio::spawn(deletions::watch(Arc::clone(agent)));
     tokio::spawn(dissemination::watch(Arc::clone(agent)));
     tokio::spawn(Arc::clone(&agent.reporter).watch());
     tokio::spawn(pings::watch(Arc::clone(agent)));
@@ -131,6 +137,7 @@ fn spawn_watchers(agent: &Arc<Agent>, settings: &Settings) {
     if settings.keyring.is_some() || settings.keyring_file.is_some() {
         tokio::spawn(key_age::follow_primary(Arc::clone(agent)));
         tokio::spawn(key_age::watch(Arc::clone(agent)));
+        tokio::spawn(owner::follow_keys(Arc::clone(agent)));
     }
     tokio::spawn(reaper::run());
 }
@@ -167,17 +174,17 @@ fn spawn_handlers(agent: &Agent) {
         verifier: Arc::clone(&agent.verifier),
         catch_up: agent.catch_up().clone(),
     };
-    let handlers = handlers.run(gate, telemetry, node, agent.events.clone());
+    let handlers = handlers.run(gate, telemetry, node, Arc::clone(&agent.responders));
     tokio::spawn(handlers);
 }
 
-async fn start_dns(addr: &str, domain: &str, agent: &Agent) -> Result<(), String> {
-    let snapshots = agent.catalogue().snapshots();
+async fn start_dns(settings: &dns::Settings, agent: &Agent) -> Result<(), String> {
+    let addr = &settings.addr;
     let node = agent.handle.clone();
     let failed = |error| format!("Error starting DNS listener: listen {addr}: {error}");
     let resolved = addresses::listener(addr).await.map_err(failed)?;
     let counters = agent.telemetry.dns();
-    dns::start(&resolved.to_string(), domain, snapshots, node, counters)
+    dns::start(resolved, settings, agent.catalogue(), node, counters)
         .await
         .map_err(failed)?;
     Ok(())

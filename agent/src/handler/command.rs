@@ -15,6 +15,7 @@ use super::invocation;
 pub(super) use super::invocation::Local;
 use super::output::Tail;
 use crate::handler::event::AgentEvent;
+use crate::system::secrets;
 
 /// How long a handler may take before the log warns.
 const SLOW: Duration = Duration::from_secs(1);
@@ -100,7 +101,7 @@ async fn answer(node: &Handle, event: &AgentEvent, output: &[u8]) -> bool {
     if output.is_empty() {
         return false;
     }
-    let answered = node.respond(query.key, output).await;
+    let answered = node.respond(query.key, &secrets::redact_data(output)).await;
     if let Err(error) = &answered {
         tracing::warn!(target: "agent", "Failed to respond to query '{event}': {error}");
     }

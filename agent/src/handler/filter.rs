@@ -17,6 +17,8 @@ pub(crate) enum EventFilter {
     Query(String),
     /// Loss reports, which only streams can ask for. `*` does not include them.
     Loss,
+    /// Passes nothing, and says that a stream's client answers no query.
+    Passive,
 }
 
 /// Not an event filter. Holds the text.
@@ -32,10 +34,11 @@ impl EventFilter {
         }
     }
 
-    /// Reads a stream's list, which may also contain `loss`.
+    /// Reads a stream's list, which may also contain `loss` and `passive`.
     pub(crate) fn parse_stream_list(text: &str) -> Result<Vec<Self>, UnknownFilter> {
         let parse = |element| match element {
             "loss" => Ok(Self::Loss),
+            "passive" => Ok(Self::Passive),
             "" if text.is_empty() => Ok(Self::All),
             element => Self::parse(element),
         };
@@ -72,7 +75,9 @@ impl EventFilter {
             (Self::Query(name), AgentEvent::Query(query, _)) => {
                 name.is_empty() || **name == *query.name
             }
-            (Self::Member(_) | Self::User(_) | Self::Query(_) | Self::Loss, _) => false,
+            (Self::Member(_) | Self::User(_) | Self::Query(_) | Self::Loss | Self::Passive, _) => {
+                false
+            }
         }
     }
 }
@@ -83,6 +88,7 @@ impl fmt::Display for EventFilter {
         match self {
             Self::All => f.write_str("*:"),
             Self::Loss => f.write_str("loss:"),
+            Self::Passive => f.write_str("passive:"),
             Self::Member(kind) => write!(f, "{kind}:"),
             Self::User(name) => write!(f, "user:{name}"),
             Self::Query(name) => write!(f, "query:{name}"),

@@ -12,6 +12,8 @@ pub(super) struct Local {
     pub(super) tags: Tags,
     /// Where `serf` reaches the agent, if that is known.
     pub(super) rpc_addr: Option<String>,
+    /// The token that it needs there, unless the agent's environment has one.
+    pub(super) rpc_auth: Option<&'static str>,
 }
 
 /// Returns the variables that a handler gets besides the agent's own. A variable cannot contain NUL, so
@@ -21,6 +23,7 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
         name,
         tags,
         rpc_addr,
+        rpc_auth,
     } = local;
     let role = tags.get("role").map_or("", String::as_str);
     // The tags come first, so that another variable of the same name overrides them.
@@ -31,6 +34,9 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
     let mut set = |key: &str, value: &str| variables.push((key.to_owned(), value.to_owned()));
     if let Some(addr) = rpc_addr {
         set("SERF_RPC_ADDR", addr);
+    }
+    if let Some(token) = rpc_auth {
+        set("SERF_RPC_AUTH", token);
     }
     set("SERF_EVENT", event.kind());
     set("SERF_SELF_NAME", name);
@@ -123,7 +129,7 @@ mod tests {
         let local = Local {
             name: "a".to_owned(),
             tags: tags.into(),
-            rpc_addr: None,
+            ..Local::default()
         };
         let told = |event| {
             let mut told = variables(&local, &event);
@@ -163,6 +169,7 @@ mod tests {
             name: "a".to_owned(),
             tags: [("x".to_owned(), "1\0".to_owned())].into(),
             rpc_addr: Some("127.0.0.1:7373".to_owned()),
+            rpc_auth: None,
         };
         let told = variables(&local, &user_event("a\0b", ""));
         for (key, value) in [

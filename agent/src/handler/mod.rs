@@ -8,6 +8,7 @@
 //! - `queue`, `backlog`: jobs for all handlers and for one, their limits, and their entries in the store
 //! - `schedule`: which job starts when
 //! - `runner`: the task that starts them; `gate`: its last check; `selection`: listing and purging
+//! - `responders`: declining a query once no handler and no client can answer it
 //! - `command`, `invocation`, `output`: one process, its input and its output
 
 mod backlog;
@@ -18,6 +19,7 @@ mod gate;
 mod invocation;
 mod output;
 mod queue;
+mod responders;
 mod runner;
 mod schedule;
 mod script;
@@ -25,6 +27,7 @@ mod selection;
 
 pub(crate) use filter::{EventFilter, UnknownFilter};
 pub(crate) use gate::Gate;
+pub(crate) use responders::{Responder, Responders};
 pub(crate) use runner::{Handlers, Timeouts};
 pub use script::{EventScript, InvalidScript};
 pub(crate) use selection::{Selection, Waiting};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serf_tokio::files::{Checkpoint, Store, Transaction};
 use serf_tokio::{Handle, NoAnswer, Tags};
-use tokio::sync::{broadcast, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::EventScript;
@@ -14,11 +14,12 @@ use super::backlog::Job;
 use super::command::{self, Local, Outcome};
 use super::gate::Gate;
 use super::queue::Queue;
+use super::responders::Responders;
 use super::selection::{Selection, Waiting};
 use crate::handler::event::AgentEvent;
 use crate::monitoring::telemetry::{HandlerStats, Telemetry};
-use crate::system::store;
 use crate::system::sync::lock;
+use crate::system::{secrets, store};
 
 /// How long handlers may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +72,7 @@ impl Handlers {
             local: Local {
                 name: name.to_owned(),
                 tags,
-                rpc_addr: None,
+                ..Local::default()
             },
             starting: BTreeMap::new(),
             running: BTreeSet::new(),
@@ -119,14 +120,26 @@ impl Handlers {
         self.lock().local.rpc_addr = Some(addr);
     }
 
-    /// Returns each filter with its last command.
+    /// Sets the token with which handlers call the agent.
+    pub(crate) fn set_rpc_auth(&self, token: Option<&'static str>) {
+        self.lock().local.rpc_auth = token;
+    }
+
+    /// Returns each filter with its last command, without secrets.
     pub(crate) fn list(&self) -> BTreeMap<String, String> {
-        let pair = |script: &EventScript| (script.filter.to_string(), script.command.clone());
+        let pair = |script: &EventScript| {
+            let command = secrets::redact(&script.command).into_owned();
+            (script.filter.to_string(), command)
+        };
         self.lock().queue.scripts.iter().map(pair).collect()
     }
 
+    /// Returns the statistics of each command, by its text without secrets.
     pub(crate) fn stats(&self) -> BTreeMap<Arc<str>, HandlerStats> {
-        self.lock().queue.stats()
+        let stats = self.lock().queue.stats().into_iter();
+        stats
+            .map(|(command, stats)| (secrets::redact(&command).into(), stats))
+            .collect()
     }
 
     pub(crate) fn wants(&self, event: &AgentEvent) -> bool {
@@ -205,7 +218,7 @@ impl Handlers {
         gate: Gate,
         telemetry: Arc<Telemetry>,
         node: Handle,
-        clients: broadcast::Sender<Arc<AgentEvent>>,
+        clients: Arc<Responders>,
     ) {
         let gate = Arc::new(gate);
         let mut changed = self.changed.subscribe();
@@ -224,15 +237,13 @@ impl Handlers {
                     let this = Arc::clone(&self);
                     let telemetry = Arc::clone(&telemetry);
                     let node = node.clone();
-                    let clients = clients.clone();
+                    let clients = Arc::clone(&clients);
                     let gate = Arc::clone(&gate);
                     tokio::spawn(async move {
                         if let Some(why) = this.invoke(&job, &gate, &telemetry, &node).await
                             && let AgentEvent::Query(query, _) = &*job.event
-                            && clients.receiver_count() == 0
                         {
-                            // Refused if a handler has answered.
-                            let _ = node.decline(query.key, why).await;
+                            clients.handlers_finished(query.key, why);
                         }
                     });
                 }
@@ -346,7 +357,8 @@ impl Handlers {
         };
         let began = Instant::now();
         let outcome = command::invoke(&job.command, limit, node, &local, &job.event).await;
-        telemetry.measure("agent.invoke", "script", &job.command, began.elapsed());
+        let script = secrets::redact(&job.command);
+        telemetry.measure("agent.invoke", "script", &script, began.elapsed());
         let failed = outcome == Outcome::Failed;
         self.lock().queue.record_run(&job.command, failed);
         self.complete(job, outcome == Outcome::ResponseTooLarge)

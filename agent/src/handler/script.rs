@@ -7,7 +7,7 @@ use super::{EventFilter, UnknownFilter};
 /// A command and the events that it is run on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventScript {
-    pub(super) filter: EventFilter,
+    pub(crate) filter: EventFilter,
     pub(super) command: String,
 }
 

@@ -2,9 +2,15 @@
 
 use std::fmt::Debug;
 use std::path::Path;
+use std::time::Duration;
 
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
+
+/// The idle time before a TCP keepalive, and the time between two. It is Go's, and far below the time after
+/// which firewalls and NAT forget a connection.
+const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// The receiving half of a connection.
 pub(crate) type Source = Box<dyn Receive>;
@@ -32,6 +38,11 @@ impl Stream {
             Self::Tcp(stream) => {
                 // Messages are small and waited for.
                 let _ = stream.set_nodelay(true);
+                // A stream may be quiet for days, and must still notice a peer that has vanished.
+                let keepalive = TcpKeepalive::new()
+                    .with_time(KEEPALIVE)
+                    .with_interval(KEEPALIVE);
+                let _ = SockRef::from(&stream).set_tcp_keepalive(&keepalive);
                 let (source, sink) = stream.into_split();
                 (Box::new(source), Box::new(sink))
             }
@@ -56,6 +67,18 @@ pub(crate) fn socket_path(addr: &str) -> Option<&Path> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_tcp_connection_sends_keepalives() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        let socket = SockRef::from(&stream).try_clone().unwrap();
+        let _halves = Stream::Tcp(stream).split();
+        assert!(socket.keepalive().unwrap());
+        assert_eq!(socket.tcp_keepalive_time().unwrap(), KEEPALIVE);
+    }
 
     #[test]
     fn an_address_with_a_slash_in_front_is_the_path_of_a_socket() {

@@ -1,11 +1,13 @@
 //! The agent's use of the operating system: processes, threads, connections and the disk.
 //!
 //! - `shell`: child processes with a timeout
-//! - `worker`, `sync`: the threads that serve clients, and locks
+//! - `worker`, `sync`: the threads of the node and the servers, and locks
 //! - `connection_limit`: a bound on open connections
+//! - `secrets`: keeping keys and tokens out of all output
 //! - `store`: the file that outlasts a restart
 
 pub(crate) mod connection_limit;
+pub(crate) mod secrets;
 pub(crate) mod shell;
 pub(crate) mod store;
 pub(crate) mod sync;

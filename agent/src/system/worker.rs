@@ -1,4 +1,4 @@
-//! Threads for serving clients, so that no request delays the node's probes.
+//! Threads for the node and for serving clients, so that none of them delays another.
 
 use std::{future, io, thread};
 
@@ -13,15 +13,21 @@ const WANTED_DESCRIPTORS: u64 = 4096;
 /// Connections that the kernel queues for a listener.
 const BACKLOG: i32 = 1024;
 
-/// Starts a runtime on a new thread, which runs until the process exits, and moves `listener` to it.
-pub(crate) fn start(name: &str, listener: TcpListener) -> io::Result<(Handle, TcpListener)> {
-    SockRef::from(&listener).listen(BACKLOG)?;
-    let listener = listener.into_std()?;
+/// Starts a runtime on a new thread, which runs until the process exits.
+pub(crate) fn spawn(name: &str) -> io::Result<Handle> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let handle = runtime.handle().clone();
     thread::Builder::new()
         .name(name.to_owned())
         .spawn(move || runtime.block_on(future::pending::<()>()))?;
+    Ok(handle)
+}
+
+/// As [`spawn`], and moves `listener` to the new runtime.
+pub(crate) fn start(name: &str, listener: TcpListener) -> io::Result<(Handle, TcpListener)> {
+    SockRef::from(&listener).listen(BACKLOG)?;
+    let listener = listener.into_std()?;
+    let handle = spawn(name)?;
     let _context = handle.enter();
     Ok((handle.clone(), TcpListener::from_std(listener)?))
 }

@@ -85,6 +85,10 @@ fn a_balancer_lists_only_the_live_backends_that_it_can_connect_to() {
             .unwrap()
             .len()
     };
+    eventually("the service is used", || {
+        let is_verified = get(&lb, "/v1/services?name=web&state=down")?[0]["node"] == "far";
+        is_verified.then_some(()).ok_or_else(String::new)
+    });
     wait_for_condition(&lb, "unreachable-backends", "far");
     assert_eq!((listed(&lb), listed(&near)), (1, 2));
     let _far = TcpListener::bind((far.ip, 8080)).unwrap();

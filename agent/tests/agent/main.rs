@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod audit;
+mod backends;
 mod catching_up;
 mod cluster;
 mod command_line;
@@ -20,6 +21,7 @@ mod handler_restarts;
 mod handlers;
 mod http;
 mod http_clients;
+mod images;
 mod keys;
 mod large_events;
 mod machines;
@@ -43,6 +45,7 @@ mod refusals;
 mod registration;
 mod released;
 mod reload;
+mod responders;
 mod restarts;
 mod rotation;
 mod rpc_client;
@@ -58,4 +61,5 @@ mod states;
 mod storage;
 mod support;
 mod templates;
+mod tokens;
 mod waiting_events;

@@ -96,3 +96,12 @@ fn a_large_cluster_shows_why_it_falls_back_to_gossip() {
         .process
         .wait_for("Membership updates fall back to gossip, because more than one member in 16");
 }
+
+#[test]
+fn the_node_has_a_thread_of_its_own() {
+    let agent = Agent::start(Which::Ours, "alpha", &[]);
+    let threads = std::fs::read_dir(format!("/proc/{}/task", agent.process.id())).unwrap();
+    let mut names =
+        threads.filter_map(|it| std::fs::read_to_string(it.ok()?.path().join("comm")).ok());
+    assert!(names.any(|name| name == "serf-node\n"));
+}

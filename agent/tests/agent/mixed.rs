@@ -245,3 +245,32 @@ fn keys_of_a_mixed_cluster_are_rotated_from_either_side() {
         assert!(!told, "a key is in the log: {line}");
     }
 }
+
+#[serf_test_macros::needs(reference)]
+#[test]
+fn the_agents_own_queries_run_no_handler_of_hashicorps_agent() {
+    let scratch = Scratch::new("own-queries");
+    let keyring = |name| {
+        let file = scratch.write(name, r#"["AAAAAAAAAAAAAAAAAAAAAA=="]"#);
+        format!("-keyring-file={file}")
+    };
+    let runs = scratch.path("runs");
+    let ours = Agent::start(Which::Ours, "a", &[&keyring("a"), "-tag=svc:web=80"]);
+    let handler = format!("-event-handler=query=echo $SERF_QUERY_NAME >> {runs}");
+    let join = format!("-join={}", ours.ip);
+    let _theirs = Agent::start(Which::Reference, "h", &[&keyring("h"), &handler, &join]);
+    ours.wait_for_members(&[("a", "alive"), ("h", "alive")]);
+    for (command, args) in [
+        ("keys", &["-rotate"][..]),
+        ("service", &["-out-all", "-wait"]),
+        ("query", &["-timeout=1s", "last"]),
+    ] {
+        let output = ours.run(Which::Ours, command, args);
+        assert!(output.status.success(), "{output:?}");
+    }
+    let ran = eventually("the last query", || {
+        let text = std::fs::read_to_string(&runs).unwrap_or_default();
+        text.contains("last").then(|| text.clone()).ok_or(text)
+    });
+    assert_eq!(ran, "last\n");
+}

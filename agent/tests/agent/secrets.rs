@@ -147,3 +147,36 @@ fn the_read_only_token_neither_changes_anything_nor_reads_keys() {
         assert_eq!(client.header(), (seq, error.to_owned()));
     }
 }
+
+#[test]
+fn an_encrypted_agent_with_handlers_warns_of_replays_unless_it_has_a_snapshot() {
+    let scratch = Scratch::new("secret");
+    let snapshot = format!("-snapshot={}", scratch.path("s"));
+    for (args, warns) in [
+        (&["-event-handler=query=true"][..], true),
+        (&["-event-handler=true", "-snapshot=/dev/null"], true),
+        (&["-event-handler=true", &snapshot], false),
+        (&["-event-handler=member-join=true"], false),
+    ] {
+        let output = run(
+            Which::Ours,
+            &[&["agent", "-check-config", "-encrypt", OLD], args].concat(),
+        );
+        let text = stdout(&output) + &stderr(&output);
+        assert_eq!(text.contains("Warning: no-snapshot"), warns, "{text}");
+    }
+}
+
+#[test]
+fn an_agent_that_has_left_still_refuses_the_times_of_earlier_queries() {
+    let scratch = Scratch::new("secret");
+    let snapshot = format!("-snapshot={}", scratch.path("s"));
+    let mut agent = start("a", &[&snapshot]);
+    for _ in 0..3 {
+        agent.run(Which::Ours, "query", &["reboot"]);
+    }
+    agent.run(Which::Ours, "leave", &[]);
+    agent.process.exit_code();
+    let info = stdout(&start("a", &[&snapshot]).run(Which::Ours, "info", &[]));
+    assert!(info.contains("query_time = 4"), "{info}");
+}

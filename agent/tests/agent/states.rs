@@ -83,7 +83,7 @@ fn a_configuration_reaches_late_joiners_and_their_files() {
     assert_eq!(state(&second, &["-delete", "config/max"]), done);
     wait_for_state(&late, &["-node=second"], "");
     let large = format!("a={}", "x".repeat(70_000));
-    assert!(state(&second, &["-set", &large]).contains("the limit is 65536"));
+    assert!(state(&second, &["-set", &large]).contains("limit is 65536"));
 }
 
 #[test]
@@ -269,4 +269,23 @@ fn a_state_file_of_the_second_release_opens_whole() {
     config("20");
     agent.process.signal("HUP");
     wait_for_state(&agent, &[], "a\tby-hand\t1\na\tmax\t20\n");
+}
+
+#[test]
+fn deleting_more_keys_than_are_remembered_warns_and_names_the_absent() {
+    let agent = Agent::start(Which::Ours, "a", &["-log-level=warn"]);
+    let mut absent = Agent::start(Which::Ours, "b", &["-join", &agent.ip.to_string()]);
+    absent.run(Which::Ours, "leave", &[]);
+    absent.process.exit_code();
+    let keys =
+        (0..=serf_core::ClusterState::REMEMBERED_DELETIONS).map(|n| (format!("j{n}"), json!("")));
+    let scratch = Scratch::new("deletions");
+    let file = scratch.write("keys", &serde_json::Value::from_iter(keys).to_string());
+    state(&agent, &["-import", &file]);
+    let deleted = agent.run(Which::Ours, "state", &["-cluster", "-delete-prefix", "j"]);
+    assert!(
+        stderr(&deleted).contains("Warning: members remember only"),
+        "{deleted:?}"
+    );
+    agent.process.wait_for("would bring deleted keys back: b.");
 }

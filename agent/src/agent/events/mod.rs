@@ -15,7 +15,7 @@ pub(crate) mod verified;
 use std::mem;
 use std::sync::Arc;
 
-use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, NoAnswer, Status};
+use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Status};
 use serf_tokio::files::{Checkpoint, Checkpoints};
 use serf_tokio::{Events, Lagged, Member};
 
@@ -126,15 +126,12 @@ impl Follower<'_> {
                 tracing::info!(target: "agent", "Received event: {event}");
             }
             let event = Arc::new(event);
-            // Subscribers can answer queries, too.
-            let has_subscribers = self.agent.events.send(Arc::clone(&event)).is_ok();
-            if self.agent.handlers.wants(&event) {
+            let has_handlers = self.agent.handlers.wants(&event);
+            self.agent.responders.offer(&event, has_handlers);
+            // Fails only if there is no subscriber.
+            let _ = self.agent.events.send(Arc::clone(&event));
+            if has_handlers {
                 self.staged.push(event);
-            } else if !has_subscribers && let AgentEvent::Query(query, _) = &*event {
-                // In the background, because a stopping node takes no calls until it has its checkpoint.
-                let node = self.agent.handle.clone();
-                let key = query.key;
-                tokio::spawn(async move { node.decline(key, NoAnswer::Nothing).await });
             }
         }
     }

@@ -2,19 +2,21 @@
 //!
 //! Every message is encrypted with a random 96-bit nonce, which must never repeat under one key. A repeat
 //! is practically impossible until all members together have sent 2^32 messages. No node knows that total,
-//! so the estimate makes two assumptions: every peer sends as much as this node, and traffic continued at
-//! the idle rate while this agent was stopped.
+//! so the estimate makes two assumptions: every peer sends as much as this node, apart from what this node's
+//! own queries cause, and traffic continued at the idle rate while this agent was stopped.
 
 use std::fs;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
+use serf_core::Counters;
 use serf_tokio::Stats;
 use tokio::sync::Notify;
 
 use crate::agent::Agent;
 use crate::config::Settings;
+use crate::system::secrets;
 use crate::system::sync::lock;
 
 /// Messages that may be encrypted with one key (NIST SP 800-38D, section 8.3).
@@ -42,8 +44,30 @@ enum Since {
     Before(Duration),
     /// The key has changed since the last reading.
     Now,
-    /// The key changed when this node had sent this many messages.
-    Sent(u64),
+    /// The key changed when this node had sent these messages.
+    Sent(Sent),
+}
+
+/// The messages that this node has sent.
+#[derive(Debug, Clone, Copy, Default)]
+struct Sent {
+    /// Those of which every member sends about as many.
+    like_each: u64,
+    /// The acks of the answers to its own queries. They grow with the cluster, and only this node sends them.
+    alone: u64,
+}
+
+impl From<&Counters> for Sent {
+    fn from(counters: &Counters) -> Self {
+        let sent = counters.datagrams_sent;
+        // Not every answer takes an ack of its own, but no node sends less than an idle one.
+        let at_rest = sent.min(counters.probes * PER_PROBE as u64);
+        let alone = (counters.query_acks + counters.query_responses).min(sent - at_rest);
+        Self {
+            like_each: sent - alone,
+            alone,
+        }
+    }
 }
 
 impl KeyAge {
@@ -71,33 +95,34 @@ impl KeyAge {
 
     /// Returns the fraction of the key's message budget that is used, or `None` without a key.
     pub(in crate::agent) fn used(&self, node: &Stats) -> Option<f64> {
-        let used = self.messages(node.counters.datagrams_sent, node.alive) / LIMIT;
+        let used = self.messages(Sent::from(&node.counters), node.alive) / LIMIT;
         node.encrypted.then_some(used)
     }
 
-    fn messages(&self, sent: u64, members: usize) -> f64 {
+    fn messages(&self, sent: Sent, members: usize) -> f64 {
         let mut since = lock(&self.since);
-        let of_each = match *since {
-            Since::Before(age) => sent as f64 + age.as_secs_f64() * self.at_rest,
+        let (before, idle) = match *since {
+            Since::Before(age) => (Sent::default(), age.as_secs_f64() * self.at_rest),
             Since::Now => {
                 *since = Since::Sent(sent);
-                0.0
+                (sent, 0.0)
             }
-            Since::Sent(before) => sent.saturating_sub(before) as f64,
+            Since::Sent(before) => (before, 0.0),
         };
-        of_each * members as f64
+        let of_each = sent.like_each.saturating_sub(before.like_each) as f64 + idle;
+        of_each * members as f64 + sent.alone.saturating_sub(before.alone) as f64
     }
 }
 
 /// Restarts the count whenever another key becomes the primary. A rotation that only gets as far as
-/// installing a key must not end the warning. It also keeps the installed keys out of the log.
+/// installing a key must not end the warning. It also keeps the installed keys out of all output.
 pub(crate) async fn follow_primary(agent: Arc<Agent>) {
     // A hash, so that no copy of a removed key stays in memory.
     let hasher = RandomState::new();
     let mut known = None;
     while let Ok(keyring) = agent.handle.keyring().await {
         if let Some(keyring) = &keyring {
-            agent.log.hide_keyring(keyring);
+            secrets::hide_keyring(keyring);
         }
         let primary = keyring.map(|it| hasher.hash_one(it.primary().as_bytes()));
         if known.is_some() && known != primary {
@@ -150,18 +175,34 @@ mod tests {
     #[test]
     fn a_key_lasts_the_documented_number_of_days() {
         for (members, days, more) in [(100, 240, 250), (1_000, 24, 25), (10_000, 2, 3)] {
-            assert!(aged(days).messages(0, members) < LIMIT);
-            assert!(aged(more).messages(0, members) > LIMIT);
+            assert!(aged(days).messages(Sent::default(), members) < LIMIT);
+            assert!(aged(more).messages(Sent::default(), members) > LIMIT);
+        }
+    }
+
+    #[test]
+    fn the_cost_of_a_query_grows_linearly_with_the_cluster() {
+        for members in [10, 1_000] {
+            let mut counters = Counters::default();
+            counters.query_acks = members;
+            counters.query_responses = members;
+            counters.datagrams_sent = 2 * members + 4;
+            let messages = aged(0).messages(Sent::from(&counters), members as usize);
+            assert_eq!(messages, 6.0 * members as f64);
         }
     }
 
     #[test]
     fn messages_are_counted_from_the_last_key_change() {
         let key = aged(0);
-        assert_eq!(key.messages(50, 10), 500.0);
+        let sent = |like_each| Sent {
+            like_each,
+            alone: 0,
+        };
+        assert_eq!(key.messages(sent(50), 10), 500.0);
         key.renew();
-        assert_eq!(key.messages(60, 10), 0.0);
-        assert_eq!(key.messages(65, 10), 50.0);
+        assert_eq!(key.messages(sent(60), 10), 0.0);
+        assert_eq!(key.messages(sent(65), 10), 50.0);
         assert!(warning(None).is_none() && warning(Some(0.9)).is_none());
         assert!(warning(Some(1.0)).is_some_and(|text| text.starts_with("old-key: ")));
     }

@@ -6,10 +6,29 @@ use serf_core::StreamFailure;
 use serf_tokio::{SeedFailure, SeedFailureReason};
 
 use crate::agent::health::readiness::Evidence;
-use crate::cluster::seeds::means_no_address;
+use crate::cluster::seeds::{SeedGroup, confirm_no_address, means_no_address};
 
-/// Judges a join that has reached no other agent. `own` is the address that this one advertises.
-pub(super) fn of_lone_join(failures: &[SeedFailure], own: SocketAddr) -> Evidence {
+/// Judges a join of a group that has reached no other agent. `own` is the address that this one advertises.
+pub(super) async fn of_group(
+    group: &SeedGroup,
+    failures: &[SeedFailure],
+    own: SocketAddr,
+) -> Evidence {
+    let mut unresolved = failures.iter().filter(|failure| failure.addr.is_none());
+    if group.is_srv() && unresolved.next().is_some() {
+        return Evidence::OtherAgents;
+    }
+    let evidence = of_lone_join(failures, own);
+    for SeedFailure { seed, .. } in unresolved.filter(|_| evidence == Evidence::NoOtherAgent) {
+        if let Err(why) = confirm_no_address(seed).await {
+            tracing::warn!(target: "agent", "Cannot tell whether {seed} exists: {why}");
+            return Evidence::Unknown;
+        }
+    }
+    evidence
+}
+
+fn of_lone_join(failures: &[SeedFailure], own: SocketAddr) -> Evidence {
     let judge = |failure: &SeedFailure| match (failure.addr, &failure.reason) {
         (Some(addr), _) if is_own(addr, own) => Evidence::NoOtherAgent,
         (Some(_), _) => Evidence::OtherAgents,

@@ -262,7 +262,8 @@ impl Joiner {
         let alive = self.alive().await;
         let mut lacks_cluster = readiness.is_outnumbered(alive);
         if alive <= 1 && refreshed.is_ok() {
-            let evidence = evidence::of_lone_join(failures, self.agent.handle.advertise_addr());
+            let own = self.agent.handle.advertise_addr();
+            let evidence = evidence::of_group(group, failures, own).await;
             readiness.record(index, evidence);
             lacks_cluster |= evidence != Evidence::NoOtherAgent;
         }

@@ -1,8 +1,8 @@
 //! Waits until every live member has applied this agent's tags and services.
 //!
 //! The agent sends its version in a query, in rounds. An agent responds once its catalogue has that
-//! version and its templates are up to date, or shortly before the round ends. Other nodes only
-//! acknowledge the query.
+//! version and its templates are up to date, or shortly before the round ends. Embedded nodes only
+//! acknowledge the query, and agents that do not know it are not asked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,9 +11,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serf_core::{Member, Name, Query, QueryParams, Status, Wire};
 use serf_tokio::{Answer, CallError, Handle, Stopped};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
+use super::audience::Audience;
 use crate::agent::Agent;
 use crate::cluster::catalogue::RECORD_PREFIX;
 use crate::rpc::protocol::DrainResponse;
@@ -30,8 +32,8 @@ const FAILED: &str = "failed before they confirmed the change";
 /// A member that only acknowledges this many rounds does not support the query.
 const SILENT_ROUNDS: u8 = 2;
 
-/// As many names as always fit in a query.
-const MAX_ADDRESSED: usize = 3;
+/// The first release that knows the query.
+const SINCE: [u32; 3] = [0, 1, 3];
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_RESPONSE_DELAY: Duration = Duration::from_secs(10);
@@ -92,7 +94,12 @@ pub(in crate::agent) async fn wait(
         let mut unsupported = Vec::new();
         let mut failed = Vec::new();
         let mut members = 0;
-        for member in handle.members().await.map_err(CallError::from)? {
+        let known = handle.members().await.map_err(CallError::from)?;
+        let audience = Audience::of(&known, handle.name(), SINCE);
+        for name in &audience.others {
+            progress.insert(name.clone(), Progress::Acknowledged(SILENT_ROUNDS));
+        }
+        for member in known {
             let name = member.name().clone();
             match (member.status(), progress.get(&name)) {
                 (Status::Alive, Some(Progress::Applied)) => members += 1,
@@ -123,16 +130,12 @@ pub(in crate::agent) async fn wait(
         }
         round_end = deadline.min(Instant::now() + round);
         let params = QueryParams {
-            filter_nodes: if pending.len() <= MAX_ADDRESSED {
-                pending
-            } else {
-                Vec::new()
-            },
             request_ack: true,
             timeout: Some(round),
             ..QueryParams::default()
         };
-        if let Ok(asked) = timeout_at(round_end, ask(handle, params, &mut progress)).await {
+        let asking = ask(handle, &audience, &pending, params, &mut progress);
+        if let Ok(asked) = timeout_at(round_end, asking).await {
             asked?;
         }
     }
@@ -140,13 +143,29 @@ pub(in crate::agent) async fn wait(
 
 async fn ask(
     handle: &Handle,
+    audience: &Audience,
+    pending: &[Name],
     params: QueryParams,
     progress: &mut BTreeMap<Name, Progress>,
 ) -> Result<(), CallError> {
     let version = Version::of(&handle.local().await?, handle).await?;
     let payload = serde_json::to_vec(&version).expect("plain data has a JSON form");
-    let mut answers = handle.query(QUERY_NAME, &payload, params).await?;
-    while let Some(answer) = answers.next().await {
+    let parts = audience
+        .ask(handle, (QUERY_NAME, &payload), pending, params)
+        .await?;
+    // A part that waits for a silent member must not hide the answers to the others.
+    let (sender, mut answers) = mpsc::unbounded_channel();
+    let mut readers = JoinSet::new();
+    for mut part in parts {
+        let sender = sender.clone();
+        readers.spawn(async move {
+            while let Some(answer) = part.next().await
+                && sender.send(answer).is_ok()
+            {}
+        });
+    }
+    drop(sender);
+    while let Some(answer) = answers.recv().await {
         match answer {
             Answer::Ack { from } => {
                 if let Progress::Acknowledged(rounds) =

@@ -86,6 +86,10 @@ impl Agent {
         }
         let conditions = self.conditions_that_no_report_shows(&stats);
         problems.extend(conditions.map(|condition| condition.sentence()));
+        // A host that has only the current key cannot talk to these members, which looks like a broken path.
+        let behind = self.conditions(&stats).into_iter();
+        let behind = behind.filter(|condition| condition.code == "missed-rotation");
+        problems.extend(behind.map(|condition| condition.sentence()));
         // After a short outage of its own link, this is the only sign. `/healthz` calls it `slow`.
         if lost.is_empty() && stats.health_score >= UNWELL {
             problems.push("This agent's recent probes were late or unanswered.".to_owned());

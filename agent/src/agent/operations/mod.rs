@@ -3,10 +3,12 @@
 //! - `rotation`: replaces the gossip key
 //! - `applied`: waits until every member has applied this agent's tags and services
 //! - `diagnosis`: surveys the paths between members
+//! - `audience`: addresses their queries to the members that know them
 //!
 //! Each asks the other agents with a query of a reserved name, which `events::verified` passes to its
 //! responder. A new procedure of this kind gets a module here, and its command a file in `cli`.
 
 pub(super) mod applied;
+mod audience;
 pub(crate) mod diagnosis;
 pub(super) mod rotation;

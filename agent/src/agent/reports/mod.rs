@@ -6,8 +6,10 @@
 //! - `dissemination`: whether membership updates travel in batches or by gossip
 //! - `pings`: pings that were meant for another node
 //! - `storage`: problems with the snapshot
+//! - `deletions`: absent members that would bring deleted keys back
 
 pub(crate) mod audit;
+pub(crate) mod deletions;
 pub(crate) mod dissemination;
 pub(super) mod lossy;
 pub(crate) mod pings;

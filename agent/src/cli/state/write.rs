@@ -75,7 +75,15 @@ impl State {
             Err(format!("Nothing to delete: no key starts with '{prefix}'"))?;
         }
         let writes: Vec<_> = keys.into_iter().map(|key| (key, None)).collect();
-        write_all(&client, scope, &writes, "Deleted").await
+        let deleted = write_all(&client, scope, &writes, "Deleted").await;
+        let remembered = ClusterState::REMEMBERED_DELETIONS;
+        if scope != StateScope::Local && writes.len() > remembered {
+            complain(format_args!(
+                "Warning: members remember only the last {remembered} deletions. One that is down or cut \
+                 off now will bring the other keys back; repeat this command when it has returned"
+            ));
+        }
+        deleted
     }
 
     pub(super) async fn import(&self, path: &str) -> Result<ExitCode, Failure> {

@@ -7,6 +7,7 @@ use tokio::sync::{Notify, oneshot, watch};
 
 use super::damping::Flaps;
 use super::events::LastEvents;
+use super::usage::Uses;
 use crate::system::sync::lock;
 
 #[derive(Debug)]
@@ -24,6 +25,7 @@ pub(super) struct Inputs {
     pub(super) health_score: u8,
     pub(super) flaps: Flaps,
     pub(super) events: LastEvents,
+    pub(super) uses: Uses,
     /// For each tracked reader, the version of the last snapshot that it has acted on.
     pub(super) readers: Vec<watch::Receiver<u64>>,
     /// Dropped when the next snapshot is published.
@@ -42,6 +44,12 @@ impl Inbox {
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Inputs> {
         lock(&self.inputs)
+    }
+
+    /// Schedules a new snapshot.
+    pub(super) fn refresh(&self) {
+        self.lock().stale = true;
+        self.wake.notify_one();
     }
 
     /// Returns the Unix time, unaffected by steps of the system clock since the start.

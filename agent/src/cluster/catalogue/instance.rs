@@ -82,6 +82,9 @@ pub(crate) struct Instance {
     /// Whether self-preservation may list it after its member has failed.
     #[serde(default = "yes", skip_serializing_if = "bool::clone")]
     pub(crate) preserve: bool,
+    /// Whether other agents may connect to it in order to judge it.
+    #[serde(default = "yes", skip_serializing_if = "bool::clone")]
+    pub(crate) verify: bool,
 }
 
 const fn yes() -> bool {
@@ -104,6 +107,7 @@ impl Instance {
             reason: String::new(),
             damped: false,
             preserve: true,
+            verify: true,
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! - `instance`, `snapshot`, `events`: the data
 //! - `doubt`, `verification`, `damping`: pure rules that decide what is listed
+//! - `usage`: the services that `verification` applies to
 //! - `update`: the task that applies them; `inbox`: its input; `saved`, `failures`: what outlasts a restart
 
 mod damping;
@@ -15,6 +16,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 mod update;
+mod usage;
 mod verification;
 
 use std::collections::BTreeSet;
@@ -34,6 +36,7 @@ pub(crate) use instance::{
     Instance, RECORD_PREFIX, State, is_hostname, is_id, is_name, take_instances,
 };
 pub(crate) use snapshot::{AllStates, Directory, Endpoint, Host, Snapshot, Trust};
+pub(crate) use usage::{Held, Usage};
 
 /// Returns true for the keys in which agents publish their own records.
 pub(crate) fn is_internal(key: &str) -> bool {
@@ -97,6 +100,15 @@ impl Catalogue {
         self.snapshots.get_or_init(start).clone()
     }
 
+    /// Returns where templates and servers record the services that they use.
+    pub(crate) fn usage(&self) -> Usage {
+        Usage(
+            self.policy
+                .verifies_backends
+                .then(|| Arc::clone(&self.inbox)),
+        )
+    }
+
     /// Returns the current snapshot, if the catalogue has a subscriber.
     pub(crate) fn current(&self) -> Option<Arc<Snapshot>> {
         Some(Arc::clone(&self.snapshots.get()?.borrow()))
@@ -129,7 +141,11 @@ impl Catalogue {
         if self.snapshots.get().is_none() {
             return Ok(());
         }
-        let version = self.fresh().await?.version;
+        self.fresh().await?;
+        // An instance that has just become healthy is listed only after its first connection.
+        let mut snapshots = self.snapshots();
+        let verified = snapshots.wait_for(|it| !it.verdicts.is_pending).await;
+        let version = verified.map_err(|_| Stopped)?.version;
         // A reload replaces readers, so look again after each wait.
         loop {
             let is_behind =
@@ -167,8 +183,7 @@ impl Catalogue {
 
     /// Schedules a new reading of the member list, as is needed after lost events.
     pub(crate) fn refresh(&self) {
-        self.inbox.lock().stale = true;
-        self.inbox.wake.notify_one();
+        self.inbox.refresh();
     }
 
     /// Returns the members that are flapping.

@@ -28,9 +28,28 @@ pub(crate) struct Snapshot {
     pub(crate) trust: Trust,
     /// The members with an instance that `verify_backends` withholds.
     pub(crate) unreachable: Arc<BTreeSet<String>>,
+    pub(crate) verdicts: Arc<Verdicts>,
+}
+
+/// How far `verify_backends` has got. It is empty if that is off.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Verdicts {
+    /// The services whose instances are listed without having been tried, because they are not used or only
+    /// since a moment.
+    pub(super) unverified: BTreeSet<String>,
+    /// Whether the first connection to some instance is in flight.
+    pub(super) is_pending: bool,
 }
 
 impl Snapshot {
+    /// Returns false while `verify_backends` has yet to try the instances of one of these services.
+    pub(crate) fn has_verified(&self, services: impl IntoIterator<Item = impl AsRef<str>>) -> bool {
+        let unverified = &self.verdicts.unverified;
+        !services
+            .into_iter()
+            .any(|name| unverified.contains(name.as_ref()))
+    }
+
     /// Returns whether this node has met a peer, and will soon know enough to be trusted.
     pub(crate) fn is_catching_up(&self) -> bool {
         let is_peer = |host: &Arc<Host>| host.status == Status::Alive && host.name != self.local;

@@ -14,7 +14,7 @@ use serf_core::{Member, Name, NodeState};
 use serf_tokio::Handle;
 use serf_tokio::files::Store;
 use tokio::net::TcpStream;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -66,7 +66,7 @@ pub(super) async fn run(
     let mut builder = spawn_blocking(load).await.ok()?;
     let mut dials = JoinSet::new();
     let mut next_dial = Instant::now();
-    let mut verifications = JoinSet::new();
+    let mut verifications = Verifications::new();
     let mut next_verification = Instant::now();
     let mut next_poll = None;
     let mut due = true;
@@ -87,11 +87,12 @@ pub(super) async fn run(
             let members = handle.members().await.ok()?;
             builder.snapshot.states = states.snapshot();
             let inbox = Arc::clone(&inbox);
-            // The work is linear in the cluster, and this thread answers probes.
+            // The work is linear in the cluster, and this thread dispatches events.
             builder = spawn_blocking(move || builder.rebuild(members, removed, &inbox))
                 .await
                 .ok()?;
             next_poll = builder.poll_interval().map(|interval| began + interval);
+            verifications.start(builder.verification.take_targets(false));
         }
         builder.snapshot.events = Arc::clone(&inbox.lock().events.by_name);
         publish(&sender, &builder.snapshot);
@@ -108,11 +109,19 @@ pub(super) async fn run(
                 builder.doubt.record(&round, inbox.now());
                 due = true;
             }
-            () = sleep_until(next_verification), if policy.verifies_backends && verifications.is_empty() => {
-                verifications.spawn(dial_all(builder.verification.targets()));
-                next_verification = Instant::now() + VERIFY_INTERVAL;
+            () = sleep_until(next_verification), if policy.verifies_backends => {
+                // A service whose use has ended is dropped by the next snapshot, before it is dialled again.
+                due = !builder.verification.covers(&inbox.lock().uses.current(inbox.now()));
+                if !due {
+                    verifications.start(builder.verification.take_targets(true));
+                    next_verification = Instant::now() + VERIFY_INTERVAL;
+                }
             }
-            Some(Ok(round)) = verifications.join_next() => due = builder.verification.record(&round),
+            Some(results) = verifications.finished() => {
+                for (addr, result) in results {
+                    due |= builder.verification.record(addr, result);
+                }
+            }
             Ok(()) = catch_up.finished(), if !builder.doubt.caught_up => due = true,
             () = handle.stopped() => return None,
         }
@@ -133,6 +142,7 @@ fn publish(sender: &watch::Sender<Arc<Snapshot>>, new: &Snapshot) {
     }
     let unchanged = old.trust == new.trust
         && Arc::ptr_eq(&old.directory, &new.directory)
+        && old.verdicts == new.verdicts
         && Arc::ptr_eq(&old.events, &new.events)
         && Arc::ptr_eq(&old.states, &new.states);
     if !unchanged {
@@ -217,7 +227,10 @@ impl Builder {
         self.failures.complete(&mut announced, &circumstances);
         let (mut hosts, trust) = self.doubt.observe(&announced, score, now);
         if self.policy.verifies_backends {
-            self.snapshot.unreachable = Arc::new(self.verification.apply(&mut hosts));
+            let used = inbox.lock().uses.current(now);
+            let (unreachable, verdicts) = self.verification.apply(&mut hosts, used);
+            self.snapshot.unreachable = Arc::new(unreachable);
+            self.snapshot.verdicts = Arc::new(verdicts);
         }
         damp(&mut hosts, &flapping);
         hosts.sort_by(|a, b| a.name.cmp(&b.name));
@@ -263,6 +276,38 @@ impl Builder {
         previous.keys().for_each(|name| self.doubt.forget(name));
         hosts.sort_by(|a, b| a.name.cmp(&b.name));
         hosts
+    }
+}
+
+/// The connections of `verify_backends`. Each result counts at once, so silent instances delay no others.
+struct Verifications {
+    dials: JoinSet<(SocketAddr, Option<Dialled>)>,
+    permits: Arc<Semaphore>,
+}
+
+impl Verifications {
+    fn new() -> Self {
+        Self {
+            dials: JoinSet::new(),
+            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_DIALS)),
+        }
+    }
+
+    fn start(&mut self, targets: Vec<SocketAddr>) {
+        for addr in targets {
+            let permits = Arc::clone(&self.permits);
+            self.dials.spawn(async move {
+                let _permit = permits.acquire().await;
+                (addr, dial(addr).await)
+            });
+        }
+    }
+
+    /// Waits for a result, and returns all that are ready; `None` if no connection is in flight. Cancel safe.
+    async fn finished(&mut self) -> Option<Vec<(SocketAddr, Option<Dialled>)>> {
+        let first = self.dials.join_next().await?;
+        let others = std::iter::from_fn(|| self.dials.try_join_next());
+        Some([first].into_iter().chain(others).flatten().collect())
     }
 }
 

@@ -1,8 +1,9 @@
 //! `verify_backends`: judges instances by connecting to them, as a state machine without clock or I/O.
 //!
 //! A member stays alive while any peer can relay probes to it, but a balancer's traffic takes no relay.
-//! An instance is withheld only while another of its service accepts, so a service that uses UDP, or that
-//! this agent cannot reach at all, stays listed.
+//! An instance is listed once it has accepted a connection, so nothing has to be remembered across a drain or a
+//! restart. It is withheld only while another of its service accepts, so a service that uses UDP, or that this
+//! agent cannot reach at all, stays listed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -10,65 +11,119 @@ use std::sync::Arc;
 
 use super::doubt::{Dialled, is_healthy};
 use super::instance::State;
-use super::snapshot::Host;
+use super::snapshot::{Host, Verdicts};
 
-/// The reason of an instance that is withheld.
+/// The reasons of an instance that is withheld.
 const UNREACHABLE: &str = "this agent cannot connect to it";
+const UNTRIED: &str = "this agent has yet to connect to it";
 
-/// The consecutive failures that withhold an instance. One may be a restart.
-const FAILURES: u8 = 2;
+/// What the connections to an address have shown.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Standing {
+    #[default]
+    Untried,
+    Accepting,
+    /// It stays listed: it has failed only once since it accepted, as in a restart, or this host could not
+    /// open a connection.
+    Doubtful,
+    Unreachable,
+}
 
-/// The consecutive failures at the address of each healthy instance; `None` before its first connection.
 #[derive(Debug, Default)]
-pub(super) struct Verification(BTreeMap<SocketAddr, Option<u8>>);
+pub(super) struct Verification {
+    /// The address of each healthy instance of a used service.
+    standings: BTreeMap<SocketAddr, Standing>,
+    in_flight: BTreeSet<SocketAddr>,
+    /// The used services whose instances have all been tried at some time.
+    verified: BTreeSet<String>,
+    used: BTreeSet<String>,
+}
 
 impl Verification {
-    /// Returns the addresses to connect to.
-    pub(super) fn targets(&self) -> BTreeSet<SocketAddr> {
-        self.0.keys().copied().collect()
+    /// Returns whether the last listing was for these services.
+    pub(super) fn covers(&self, used: &BTreeSet<String>) -> bool {
+        self.used == *used
     }
 
-    /// Takes the results of a round of connections. Returns whether the listing may change.
-    pub(super) fn record(&mut self, round: &BTreeMap<SocketAddr, Dialled>) -> bool {
-        let mut has_changed = false;
-        for (addr, failures) in &mut self.0 {
-            let count = match round.get(addr) {
-                Some(Dialled::Accepted) => 0,
-                Some(_) => FAILURES.min(failures.unwrap_or(0) + 1),
-                None => continue,
-            };
-            has_changed |= failures.replace(count) != Some(count);
-        }
-        has_changed
+    /// Returns the addresses to connect to now: those that are new, and in a `round` all. Each needs a
+    /// [result](Self::record).
+    pub(super) fn take_targets(&mut self, round: bool) -> Vec<SocketAddr> {
+        let due = self.standings.iter();
+        let due = due.filter(|(_, standing)| round || **standing == Standing::Untried);
+        let addrs = due.map(|(addr, _)| *addr);
+        addrs.filter(|addr| self.in_flight.insert(*addr)).collect()
     }
 
-    /// Marks unreachable instances as down, and returns the names of their members.
-    pub(super) fn apply(&mut self, hosts: &mut [Arc<Host>]) -> BTreeSet<String> {
-        let earlier = std::mem::take(&mut self.0);
+    /// Takes the result of a connection, which is `None` after a local error. Returns whether the listing may
+    /// change.
+    pub(super) fn record(&mut self, addr: SocketAddr, result: Option<Dialled>) -> bool {
+        self.in_flight.remove(&addr);
+        let Some(standing) = self.standings.get_mut(&addr) else {
+            return false;
+        };
+        let next = match (result, *standing) {
+            (Some(Dialled::Accepted), _) => Standing::Accepting,
+            (Some(_), Standing::Accepting) | (None, Standing::Untried) => Standing::Doubtful,
+            (Some(_), _) => Standing::Unreachable,
+            (None, same) => same,
+        };
+        std::mem::replace(standing, next) != next
+    }
+
+    /// Marks the instances of `used` services as down that are not known to accept. Returns the names of the
+    /// members with an unreachable one.
+    pub(super) fn apply(
+        &mut self,
+        hosts: &mut [Arc<Host>],
+        used: BTreeSet<String>,
+    ) -> (BTreeSet<String>, Verdicts) {
+        let earlier = std::mem::take(&mut self.standings);
+        let mut verdicts = Verdicts::default();
+        let mut untried = BTreeSet::new();
         let mut accepting = BTreeSet::new();
-        let mut failing = Vec::new();
+        let mut withheld = Vec::new();
         for (host_index, host) in hosts.iter().enumerate() {
             let instances = host.instances.iter().enumerate();
-            for (index, instance) in instances.filter(|(_, instance)| is_healthy(instance)) {
+            for (index, instance) in instances.filter(|(_, it)| is_healthy(it) && it.verify) {
+                let service = &instance.service;
+                if !used.contains(service) {
+                    untried.insert(service);
+                    continue;
+                }
                 let addr = host.addr_of(instance);
-                let failures = earlier.get(&addr).copied().flatten();
-                self.0.insert(addr, failures);
-                if failures == Some(0) {
-                    accepting.insert(&instance.service);
-                } else if failures == Some(FAILURES) {
-                    failing.push((host_index, index));
+                let standing = earlier.get(&addr).copied().unwrap_or_default();
+                self.standings.insert(addr, standing);
+                match standing {
+                    Standing::Accepting => accepting.extend([service]),
+                    Standing::Doubtful => {}
+                    Standing::Unreachable => withheld.push((host_index, index, UNREACHABLE)),
+                    Standing::Untried => {
+                        verdicts.is_pending = true;
+                        untried.insert(service);
+                        withheld.push((host_index, index, UNTRIED));
+                    }
                 }
             }
         }
-        failing.retain(|&(host, index)| accepting.contains(&hosts[host].instances[index].service));
+        let is_verified = |name: &&String| self.verified.contains(*name) || !untried.contains(name);
+        self.verified = used.iter().filter(is_verified).cloned().collect();
+        let unverified = untried
+            .into_iter()
+            .filter(|name| !self.verified.contains(*name));
+        verdicts.unverified = unverified.cloned().collect();
+        self.used = used;
+
+        withheld
+            .retain(|&(host, index, _)| accepting.contains(&hosts[host].instances[index].service));
         let mut members = BTreeSet::new();
-        for (host, index) in failing {
+        for (host, index, reason) in withheld {
             let host = Arc::make_mut(&mut hosts[host]);
-            host.instances[index] =
-                Arc::new(host.instances[index].with_state(State::Down, UNREACHABLE));
-            members.insert(host.name.clone());
+            host.instances[index] = Arc::new(host.instances[index].with_state(State::Down, reason));
+            if reason == UNREACHABLE {
+                members.insert(host.name.clone());
+            }
         }
-        members
+        (members, verdicts)
     }
 }
 
@@ -80,26 +135,75 @@ mod tests {
     use super::*;
     use crate::cluster::catalogue::fixture::host;
 
+    /// Returns `a` and `b`, which offer `web` and the unused `db`. `of_b` is the tag of `b`'s instance.
+    fn hosts(of_b: &str) -> [Arc<Host>; 2] {
+        [("a", "10.0.0.1", "80"), ("b", "10.0.0.2", of_b)].map(|(name, ip, web)| {
+            let tags = [("svc:db", "3306"), ("svc:web", web)];
+            Arc::new(host(name, ip, Status::Alive, &tags))
+        })
+    }
+
+    /// Returns the members whose `web` is listed, and whether that service is verified.
+    fn listed(verification: &mut Verification, mut hosts: [Arc<Host>; 2]) -> (String, bool) {
+        let (_, verdicts) = verification.apply(&mut hosts, ["web".to_owned()].into());
+        let up = hosts.iter().filter(|it| it.instances[1].state == State::Up);
+        let names = up.map(|host| host.name.as_str()).collect();
+        (names, !verdicts.unverified.contains("web"))
+    }
+
+    fn dial(verification: &mut Verification, round: bool, results: &[Dialled]) {
+        let targets = verification.take_targets(round);
+        assert_eq!(targets.len(), results.len(), "{targets:?}");
+        for (addr, result) in targets.into_iter().zip(results) {
+            verification.record(addr, Some(*result));
+        }
+    }
+
     #[test]
     fn an_instance_is_withheld_while_it_keeps_failing_and_another_accepts() {
-        let hosts = [("a", "10.0.0.1"), ("b", "10.0.0.2")]
-            .map(|(name, ip)| Arc::new(host(name, ip, Status::Alive, &[("svc:web", "80")])));
         let mut verification = Verification::default();
-        assert!(verification.apply(&mut hosts.clone()).is_empty());
-        for (results, withheld) in [
-            ([Accepted, Silent], ""),
-            ([Accepted, Refused], "b"),
-            ([Silent, Silent], ""),
-            ([Silent, Accepted], "a"),
-            ([Accepted, Accepted], ""),
+        assert_eq!(
+            listed(&mut verification, hosts("80")),
+            ("ab".to_owned(), false)
+        );
+        for (results, up) in [
+            ([Accepted, Accepted], "ab"),
+            ([Accepted, Silent], "ab"),
+            ([Accepted, Refused], "a"),
+            ([Silent, Silent], "ab"),
+            ([Silent, Accepted], "b"),
+            ([Accepted, Accepted], "ab"),
         ] {
-            assert!(
-                verification.record(&verification.targets().into_iter().zip(results).collect())
-            );
+            dial(&mut verification, true, &results);
             assert_eq!(
-                String::from_iter(verification.apply(&mut hosts.clone())),
-                withheld
+                listed(&mut verification, hosts("80")),
+                (up.to_owned(), true)
             );
         }
+    }
+
+    #[test]
+    fn after_a_start_or_a_drain_an_instance_stays_out_until_it_accepts() {
+        let only_a = ("a".to_owned(), true);
+        let mut verification = Verification::default();
+        listed(&mut verification, hosts("80"));
+        dial(&mut verification, false, &[Accepted, Silent]);
+        for tag in ["80", "80 out", "80"] {
+            assert_eq!(listed(&mut verification, hosts(tag)), only_a);
+        }
+        dial(&mut verification, false, &[Silent]);
+        assert_eq!(listed(&mut verification, hosts("80")), only_a);
+        dial(&mut verification, true, &[Accepted, Accepted]);
+        assert_eq!(listed(&mut verification, hosts("80")).0, "ab");
+    }
+
+    #[test]
+    fn an_instance_that_opts_out_is_listed_and_never_dialled() {
+        let mut hosts = hosts("80");
+        Arc::make_mut(&mut Arc::make_mut(&mut hosts[1]).instances[1]).verify = false;
+        let mut verification = Verification::default();
+        listed(&mut verification, hosts.clone());
+        dial(&mut verification, true, &[Accepted]);
+        assert_eq!(listed(&mut verification, hosts).0, "ab");
     }
 }

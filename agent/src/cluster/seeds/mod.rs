@@ -2,6 +2,7 @@
 //!
 //! Only the configuration can name the latter. An RPC client must not be able to run a command as the agent.
 
+mod client;
 mod resolver;
 mod srv;
 
@@ -15,6 +16,7 @@ use tokio::net::lookup_host;
 use crate::system::shell;
 use crate::system::sync::lock;
 use crate::text;
+use resolver::Resolver;
 pub(crate) use resolver::means_no_address;
 use srv::Lookup;
 
@@ -56,6 +58,25 @@ impl Source {
 /// Returns whether a seed stands for a changing list of addresses.
 pub(crate) fn is_source(seed: &str) -> bool {
     Source::parse(seed).is_some()
+}
+
+/// Asks DNS itself whether the host of a seed has no address. The error says why that is not certain.
+///
+/// The system reports the verdict of the last module in nsswitch.conf, so with one after `dns`, a failure of
+/// DNS looks like a name that does not exist.
+pub(crate) async fn confirm_no_address(seed: &str) -> Result<(), String> {
+    if !resolver::system_uses_dns() {
+        return Ok(());
+    }
+    let address = without_node_name(seed);
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let resolver = Resolver::system();
+    for name in resolver.candidates(host.trim_matches(['[', ']'])) {
+        if !client::addresses(&resolver, &name).await?.is_empty() {
+            return Err(format!("DNS has an address for {name}"));
+        }
+    }
+    Ok(())
 }
 
 /// Splits a command's output: a JSON list, or words between commas and white space.
@@ -117,6 +138,17 @@ impl SeedGroup {
     /// Returns whether [`refresh`](Self::refresh) can change the addresses.
     pub(crate) fn is_source(&self) -> bool {
         matches!(self.kind, Kind::Source { .. })
+    }
+
+    /// Returns whether its addresses come from SRV records, each of which stands for an agent.
+    pub(crate) fn is_srv(&self) -> bool {
+        matches!(
+            self.kind,
+            Kind::Source {
+                source: Source::Srv(_),
+                ..
+            }
+        )
     }
 
     /// Asks a source again. If that fails, it keeps its addresses, and the error is a message for the

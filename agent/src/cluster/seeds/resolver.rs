@@ -27,6 +27,22 @@ pub(crate) fn means_no_address(error: &str) -> bool {
     NO_ADDRESS.iter().any(|text| error.contains(text))
 }
 
+/// Returns whether the system asks DNS for the addresses of hosts.
+pub(super) fn system_uses_dns() -> bool {
+    uses_dns(&std::fs::read_to_string("/etc/nsswitch.conf").unwrap_or_default())
+}
+
+/// Reads nsswitch.conf(5). Without a line for hosts, DNS is used.
+fn uses_dns(nsswitch: &str) -> bool {
+    let mut lines = nsswitch.lines().filter_map(|line| line.split('#').next());
+    let hosts = lines.find_map(|line| line.trim_start().strip_prefix("hosts:"));
+    hosts.is_none_or(|modules| {
+        modules
+            .split_whitespace()
+            .any(|it| matches!(it, "dns" | "resolve"))
+    })
+}
+
 /// Which servers to ask, and how.
 #[derive(Debug)]
 pub(super) struct Resolver {
@@ -121,6 +137,18 @@ mod tests {
         assert_eq!(resolver.candidates("a.b"), ["a.b.ns.svc", "a.b.svc", "a.b"]);
         assert_eq!(resolver.candidates("a.b.c.d")[0], "a.b.c.d");
         assert_eq!(resolver.candidates("a.b."), ["a.b."]);
+    }
+
+    #[test]
+    fn dns_is_used_unless_the_line_for_hosts_omits_it() {
+        for text in [
+            "",
+            "hosts: files dns myhostname",
+            "hosts:\tresolve [!UNAVAIL=return]",
+        ] {
+            assert!(uses_dns(text), "{text}");
+        }
+        assert!(!uses_dns("#hosts: dns\nhosts: files myhostname # dns"));
     }
 
     #[test]

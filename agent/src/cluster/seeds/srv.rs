@@ -1,19 +1,14 @@
 //! Looks up SRV records, which the system's resolver does not offer.
 
-use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 
-use simple_dns::rdata::{RData, SRV};
-use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpStream, UdpSocket};
-use tokio::time::timeout;
+use simple_dns::rdata::RData;
+use simple_dns::{Name, TYPE};
+use tokio::task::JoinSet;
 
+use super::MAX_ADDRESSES;
+use super::client::{self, Reply};
 use super::resolver::{DNS_PORT, Resolver};
-
-/// Where the flags of a message begin, and the one that marks it as truncated (RFC 1035, 4.1.1).
-const FLAGS_OFFSET: usize = 2;
-const TRUNCATED: u8 = 0x02;
 
 /// A name, and the server to ask instead of the system's.
 #[derive(Debug)]
@@ -43,13 +38,69 @@ impl Lookup {
         let resolver = self.server.map_or_else(Resolver::system, Resolver::at);
         let mut result = Ok(Vec::new());
         for name in resolver.candidates(&self.name) {
-            match ask_any(&resolver, &name).await {
+            match client::ask_any(&resolver, &name, TYPE::SRV)
+                .await
+                .map(targets)
+            {
                 Ok(found) if found.is_empty() => {}
-                Ok(found) => return Ok(found),
+                Ok(found) => {
+                    let seeds = found.into_iter().map(|it| it.seeds(self.server));
+                    return Ok(JoinSet::from_iter(seeds).join_all().await.concat());
+                }
                 Err(error) => result = Err(error),
             }
         }
         result
+    }
+}
+
+/// The target of an SRV record.
+struct Target {
+    /// An absolute name, without the final dot.
+    name: String,
+    port: u16,
+    /// The addresses that came with the record. RFC 2782 makes them optional.
+    addresses: Vec<IpAddr>,
+}
+
+/// Returns a sample of a reply's targets.
+fn targets(reply: Reply) -> Vec<Target> {
+    let mut records = Vec::new();
+    for record in &reply.answers {
+        // The root as the target means that the service is not offered (RFC 2782).
+        if let RData::SRV(srv) = &record.rdata
+            && !srv.target.get_labels().is_empty()
+        {
+            records.push(srv);
+        }
+    }
+    fastrand::shuffle(&mut records);
+    let mut targets = Vec::new();
+    for srv in records.into_iter().take(MAX_ADDRESSES) {
+        let glue = reply.additional.iter().filter(|it| it.name == srv.target);
+        targets.push(Target {
+            name: srv.target.to_string(),
+            port: srv.port,
+            addresses: glue.filter_map(client::address).collect(),
+        });
+    }
+    targets
+}
+
+impl Target {
+    /// Returns its addresses, if they came with it or `server` has them. Otherwise it returns its name for
+    /// the system to resolve, because a private zone may point to a public name.
+    async fn seeds(mut self, server: Option<SocketAddr>) -> Vec<String> {
+        if let Some(server) = server.filter(|_| self.addresses.is_empty()) {
+            let found = client::addresses(&Resolver::at(server), &self.name).await;
+            self.addresses = found.unwrap_or_default();
+        }
+        if self.addresses.is_empty() {
+            // The final dot keeps search domains from leading to another host.
+            return vec![format!("{}.:{}", self.name, self.port)];
+        }
+        let with_port = |ip| SocketAddr::new(ip, self.port).to_string();
+        self.addresses.iter().copied().map(with_port).collect()
     }
 }
 
@@ -59,163 +110,54 @@ fn parse_server(text: &str) -> Result<SocketAddr, String> {
     server.map_err(|_| "expected the IP address of a DNS server after '@'".to_owned())
 }
 
-/// Asks the servers in turn until one has answered, or the attempts are used up.
-async fn ask_any(resolver: &Resolver, name: &str) -> Result<Vec<String>, String> {
-    let query = query(name).map_err(|error| error.to_string())?;
-    // The sockets outlast an attempt, so that a late reply still counts.
-    let mut sockets: Vec<_> = resolver.servers.iter().map(|_| None).collect();
-    let mut failures = Vec::new();
-    for _ in 0..resolver.attempts {
-        failures.clear();
-        for (&server, socket) in resolver.servers.iter().zip(&mut sockets) {
-            let asked = ask(server, socket, &query, resolver.tcp_only);
-            match timeout(resolver.timeout, asked).await {
-                Ok(Ok(found)) => return Ok(found),
-                Ok(Err(error)) => failures.push(format!("DNS server {server}: {error}")),
-                Err(_) => failures.push(format!("DNS server {server} does not answer")),
-            }
-        }
-    }
-    Err(failures.join("; "))
-}
-
-fn query(name: &str) -> io::Result<Vec<u8>> {
-    let mut id = [0; 2];
-    getrandom::fill(&mut id).map_err(|error| io::Error::other(error.to_string()))?;
-    let mut query = Packet::new_query(u16::from_be_bytes(id));
-    query.set_flags(PacketFlag::RECURSION_DESIRED);
-    let name = Name::new(name).map_err(io::Error::other)?;
-    let question = Question::new(name, TYPE::SRV.into(), CLASS::IN.into(), false);
-    query.questions.push(question);
-    query.build_bytes_vec().map_err(io::Error::other)
-}
-
-async fn ask(
-    server: SocketAddr,
-    socket: &mut Option<UdpSocket>,
-    query: &[u8],
-    tcp_only: bool,
-) -> io::Result<Vec<String>> {
-    if !tcp_only {
-        let socket = match socket {
-            Some(socket) => socket,
-            None => socket.insert(connect_udp(server).await?),
-        };
-        let reply = over_udp(socket, query).await?;
-        if reply
-            .get(FLAGS_OFFSET)
-            .is_none_or(|flags| flags & TRUNCATED == 0)
-        {
-            return read_reply(&reply);
-        }
-    }
-    read_reply(&over_tcp(server, query).await?)
-}
-
-fn read_reply(reply: &[u8]) -> io::Result<Vec<String>> {
-    let reply = Packet::parse(reply).map_err(io::Error::other)?;
-    if !matches!(reply.rcode(), RCODE::NoError | RCODE::NameError) {
-        return Err(io::Error::other(format!("error {:?}", reply.rcode())));
-    }
-    let is_final = reply.rcode() == RCODE::NameError
-        || reply.has_flags(PacketFlag::AUTHORITATIVE_ANSWER)
-        || reply.has_flags(PacketFlag::RECURSION_AVAILABLE);
-    if reply.answers.is_empty() && !is_final {
-        return Err(io::Error::other(
-            "it does not know the name, and does not recurse",
-        ));
-    }
-    let mut found = Vec::new();
-    for record in &reply.answers {
-        if let RData::SRV(srv) = &record.rdata {
-            found.extend(addresses(srv, &reply));
-        }
-    }
-    Ok(found)
-}
-
-/// Returns the addresses that came with a record, or else its target for the system to resolve.
-fn addresses(srv: &SRV<'_>, reply: &Packet<'_>) -> Vec<String> {
-    let mut found = Vec::new();
-    for record in &reply.additional_records {
-        let ip: IpAddr = match &record.rdata {
-            RData::A(it) => Ipv4Addr::from(it.address).into(),
-            RData::AAAA(it) => Ipv6Addr::from(it.address).into(),
-            _ => continue,
-        };
-        if record.name == srv.target {
-            found.push(SocketAddr::new(ip, srv.port).to_string());
-        }
-    }
-    // The root as the target means that the service is not offered (RFC 2782).
-    if found.is_empty() && !srv.target.get_labels().is_empty() {
-        found.push(format!("{}:{}", srv.target, srv.port));
-    }
-    found
-}
-
-async fn connect_udp(server: SocketAddr) -> io::Result<UdpSocket> {
-    let any = if server.is_ipv4() {
-        "0.0.0.0:0"
-    } else {
-        "[::]:0"
-    };
-    let socket = UdpSocket::bind(any).await?;
-    socket.connect(server).await?;
-    Ok(socket)
-}
-
-async fn over_udp(socket: &UdpSocket, query: &[u8]) -> io::Result<Vec<u8>> {
-    socket.send(query).await?;
-    let mut buffer = vec![0; u16::MAX.into()];
-    loop {
-        let size = socket.recv(&mut buffer).await?;
-        // A message begins with its id.
-        if buffer[..size].starts_with(&query[..FLAGS_OFFSET]) {
-            return Ok(buffer[..size].to_vec());
-        }
-    }
-}
-
-async fn over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
-    let mut stream = TcpStream::connect(server).await?;
-    let size = u16::try_from(query.len()).map_err(io::Error::other)?;
-    stream
-        .write_all(&[&size.to_be_bytes()[..], query].concat())
-        .await?;
-    let mut reply = vec![0; stream.read_u16().await?.into()];
-    stream.read_exact(&mut reply).await?;
-    Ok(reply)
-}
-
 #[cfg(test)]
 mod tests {
+    use simple_dns::rdata::{A, SRV};
+    use simple_dns::{CLASS, Packet, PacketFlag, QTYPE, ResourceRecord};
+    use tokio::net::UdpSocket;
+
     use super::*;
 
-    /// Asks a server that ignores the first query, and then sends empty replies with these flags.
-    async fn ask_lossy_server(flags: u16) -> Result<Vec<String>, String> {
-        let server = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        let mut resolver = Resolver::at(server.local_addr().unwrap());
-        resolver.timeout /= 10;
-        tokio::spawn(async move {
-            let mut message = [0; 512];
-            server.recv_from(&mut message).await.unwrap();
-            while let Ok((size, client)) = server.recv_from(&mut message).await {
-                message[FLAGS_OFFSET..][..2].copy_from_slice(&flags.to_be_bytes());
-                server.send_to(&message[..size], client).await.unwrap();
-            }
-        });
-        ask_any(&resolver, "_serf._tcp.example.test").await
+    /// Serves two targets without their addresses, and knows only the address of the first.
+    async fn serve(socket: UdpSocket) {
+        let mut message = [0; 512];
+        while let Ok((size, client)) = socket.recv_from(&mut message).await {
+            let query = Packet::parse(&message[..size]).unwrap();
+            let question = query.questions[0].clone();
+            let srv = |target| {
+                let target = Name::new_unchecked(target);
+                RData::SRV(SRV {
+                    priority: 1,
+                    weight: 1,
+                    port: 7946,
+                    target,
+                })
+            };
+            let data = match question.qtype {
+                QTYPE::TYPE(TYPE::SRV) => vec![srv("private.test"), srv("public.test")],
+                QTYPE::TYPE(TYPE::A) if question.qname.to_string() == "private.test" => {
+                    vec![RData::A(A {
+                        address: 0x0a00_0002,
+                    })]
+                }
+                _ => Vec::new(),
+            };
+            let mut reply = query.into_reply();
+            reply.set_flags(PacketFlag::AUTHORITATIVE_ANSWER);
+            let record = |data| ResourceRecord::new(question.qname.clone(), CLASS::IN, 0, data);
+            reply.answers.extend(data.into_iter().map(record));
+            let bytes = reply.build_bytes_vec().unwrap();
+            socket.send_to(&bytes, client).await.unwrap();
+        }
     }
 
     #[tokio::test]
-    async fn a_lost_query_is_sent_again() {
-        assert_eq!(ask_lossy_server(0x8180).await, Ok(Vec::new()));
-    }
-
-    #[tokio::test]
-    async fn a_referral_does_not_mean_that_there_are_no_records() {
-        let error = ask_lossy_server(0x8100).await.unwrap_err();
-        assert!(error.contains("does not recurse"), "{error}");
+    async fn the_chosen_server_is_asked_for_targets_and_others_stay_absolute_names() {
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let seed = format!("_serf._tcp.test@{}", socket.local_addr().unwrap());
+        tokio::spawn(serve(socket));
+        let mut found = Lookup::parse(&seed).unwrap().run().await.unwrap();
+        found.sort();
+        assert_eq!(found, ["10.0.0.2:7946", "public.test.:7946"]);
     }
 }

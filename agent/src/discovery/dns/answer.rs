@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use super::message::{Code, QUESTION_NAME, Query, Reply, SAFE_UDP_SIZE, Section, kind, pointer};
+use super::reverse;
 use super::zone::{Found, Records, SRV_TARGET_OFFSET, Zone};
 
 /// The size limit of a UDP reply without EDNS, in bytes.
@@ -35,7 +36,7 @@ pub(super) fn answer(
         Transport::LocalUdp => offered.clamp(PLAIN_UDP_SIZE, MAX_UDP_SIZE),
         Transport::Tcp => u16::MAX,
     };
-    let mut reply = Reply::new(&query, limit);
+    let mut reply = Reply::new(&query, limit, zone.ttl);
     let code = resolve(&query, zone, ready, &mut reply);
     Some(reply.finish(code))
 }
@@ -51,13 +52,16 @@ fn resolve(query: &Query<'_>, zone: &Zone, ready: bool, reply: &mut Reply<'_>) -
         return Code::FormatError;
     };
     let served = question.is_internet && !matches!(question.kind, kind::AXFR | kind::IXFR);
+    let wants = |kind| question.kind == kind || question.kind == kind::ANY;
+    if let Some(ip) = reverse::address(&question.name).filter(|_| served) {
+        return resolve_reverse(ip, zone, ready, wants(kind::PTR), reply);
+    }
     let Some(name) = zone.relative(&question.name).filter(|_| served) else {
         return Code::Refused;
     };
     if !ready {
         return Code::ServerFailure;
     }
-    let wants = |kind| question.kind == kind || question.kind == kind::ANY;
     let found = zone.find(name);
     // Each of these stops at the first record that does not fit.
     match found {
@@ -73,6 +77,27 @@ fn resolve(query: &Query<'_>, zone: &Zone, ready: bool, reply: &mut Reply<'_>) -
         reply.push(Section::Authority, &zone.apex, kind::SOA, &zone.soa);
     }
     found.map_or(Code::NoSuchName, |_| Code::NoError)
+}
+
+/// The agent answers only for the addresses of members, so that a resolver asks its next server for others.
+fn resolve_reverse(
+    ip: IpAddr,
+    zone: &Zone,
+    ready: bool,
+    wants_names: bool,
+    reply: &mut Reply<'_>,
+) -> Code {
+    match zone.names_of(ip) {
+        _ if !ready => Code::ServerFailure,
+        None => Code::Refused,
+        Some([]) => Code::NoSuchName,
+        Some(names) => {
+            for name in names.iter().filter(|_| wants_names) {
+                reply.push(Section::Answer, QUESTION_NAME, kind::PTR, name);
+            }
+            Code::NoError
+        }
+    }
 }
 
 fn push_apex(reply: &mut Reply<'_>, zone: &Zone, wants: impl Fn(u16) -> bool) -> Option<()> {

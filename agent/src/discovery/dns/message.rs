@@ -7,6 +7,7 @@ pub(super) mod kind {
     pub(crate) const A: u16 = 1;
     pub(crate) const NS: u16 = 2;
     pub(crate) const SOA: u16 = 6;
+    pub(crate) const PTR: u16 = 12;
     pub(crate) const AAAA: u16 = 28;
     pub(crate) const SRV: u16 = 33;
     pub(crate) const OPT: u16 = 41;
@@ -191,18 +192,20 @@ pub(super) struct Reply<'a> {
     query: &'a Query<'a>,
     bytes: Vec<u8>,
     limit: usize,
+    ttl: u32,
     counts: [u16; 3],
     truncated: bool,
 }
 
 impl<'a> Reply<'a> {
-    /// Starts a reply of at most `limit` bytes, which must be 512 or more.
-    pub(super) fn new(query: &'a Query<'a>, limit: u16) -> Self {
+    /// Starts a reply of at most `limit` bytes, which must be 512 or more. `ttl` is in seconds.
+    pub(super) fn new(query: &'a Query<'a>, limit: u16, ttl: u32) -> Self {
         let question = query.question.as_ref().map(|it| it.encoded);
         Self {
             query,
             bytes: [&[0; HEADER_SIZE], question.unwrap_or_default()].concat(),
             limit: usize::from(limit) - query.edns.map_or(0, |_| OPT_SIZE),
+            ttl,
             counts: [0; 3],
             truncated: false,
         }
@@ -212,7 +215,7 @@ impl<'a> Reply<'a> {
         self.counts[Section::Answer as usize] > 0
     }
 
-    /// Appends a record with TTL 0, and returns the offset of its data, or `None` if it does not fit.
+    /// Appends a record, and returns the offset of its data, or `None` if it does not fit.
     /// A missing additional record does not count as truncation (RFC 2181, section 9).
     pub(super) fn push(
         &mut self,
@@ -227,7 +230,19 @@ impl<'a> Reply<'a> {
             return None;
         }
         self.bytes.extend_from_slice(owner);
-        self.put([kind, CLASS_IN, 0, 0, data.len() as u16]);
+        // The authority section is that of a negative answer, which must not hide a new instance.
+        let ttl = if section == Section::Authority {
+            0
+        } else {
+            self.ttl
+        };
+        self.put([
+            kind,
+            CLASS_IN,
+            (ttl >> 16) as u16,
+            ttl as u16,
+            data.len() as u16,
+        ]);
         self.bytes.extend_from_slice(data);
         self.counts[section as usize] += 1;
         Some(offset)

@@ -1,19 +1,22 @@
 //! An authoritative DNS server for members and services: `n1.node.serf`, `web.service.serf`.
 //!
 //! - `zone`: an index of the names in a catalogue snapshot
+//! - `region`, `reverse`: the instances of one region; the names of addresses
 //! - `answer`: from a query to its reply, at a cost that depends only on the size of the reply
 //! - `message`: the wire format
 //! - `udp`: replies that leave from the address that was queried
 
 mod answer;
 mod message;
+mod region;
+mod reverse;
 #[cfg(test)]
 mod tests;
 mod udp;
 mod zone;
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,12 +26,13 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cluster::catalogue::{Snapshots, Trust};
+use crate::cluster::catalogue::{Catalogue, Snapshot, Snapshots, Trust, Usage};
 use crate::cluster::distance::{DISTANCE_LIFETIME, DistanceCache, Distances};
 use crate::monitoring::telemetry::DnsCounters;
 use crate::system::connection_limit::ConnectionLimit;
 use crate::system::worker;
 use answer::{Transport, answer};
+use message::Query;
 use zone::Zone;
 pub(crate) use zone::is_domain;
 
@@ -47,10 +51,23 @@ const MAX_UDP_QUERY: usize = 4096;
 /// The pause after a socket error, such as a lack of file descriptors.
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
 
+/// The validated settings of the server.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Settings {
+    /// The listen address, as it is written.
+    pub(crate) addr: String,
+    pub(crate) domain: String,
+    /// How long resolvers may keep a record, in whole seconds.
+    pub(crate) ttl: Duration,
+    /// The tag that names a member's region.
+    pub(crate) region_tag: String,
+}
+
 struct Server {
-    domain: String,
+    settings: Settings,
     bound: IpAddr,
     snapshots: Snapshots,
+    usage: Usage,
     distance_cache: DistanceCache,
     distances: watch::Sender<Arc<Distances>>,
     cache: Mutex<Cache>,
@@ -65,23 +82,25 @@ struct Cache {
     measured: Option<Instant>,
 }
 
-/// Binds `addr` for UDP and TCP, and serves `domain` on a new thread until the process exits.
+/// Binds `addr` for UDP and TCP, and serves the domain on a new thread until the process exits.
 pub(crate) async fn start(
-    addr: &str,
-    domain: &str,
-    snapshots: Snapshots,
+    addr: SocketAddr,
+    settings: &Settings,
+    catalogue: &Catalogue,
     node: Handle,
     counters: Arc<DnsCounters>,
 ) -> io::Result<()> {
+    let snapshots = catalogue.snapshots();
     let listener = TcpListener::bind(addr).await?;
     // Both use the same port, even if the system chose it.
     let addr = listener.local_addr()?;
     let (runtime, listener) = worker::start("serf-dns", listener)?;
     let _context = runtime.enter();
     let socket = udp::bind(addr)?;
-    tracing::info!(target: "agent", "DNS listener at {addr} for {domain}");
+    tracing::info!(target: "agent", "DNS listener at {addr} for {}", settings.domain);
     let server = Arc::new(Server {
-        domain: domain.to_owned(),
+        settings: settings.clone(),
+        usage: catalogue.usage(),
         bound: addr.ip(),
         snapshots,
         distance_cache: DistanceCache::new(node),
@@ -105,16 +124,29 @@ impl Server {
             let _ = timeout(DISTANCE_WAIT, tokio::spawn(Arc::clone(self).measure())).await;
             cache.measured = Some(Instant::now());
         }
-        let snapshot = Arc::clone(&self.snapshots.borrow());
-        let distances = Arc::clone(&self.distances.borrow());
-        cache
-            .zone
-            .take_if(|zone| !zone.is_current(&snapshot, &distances));
-        let index = || Zone::new(&self.domain, self.bound, &snapshot, distances);
-        let zone = cache.zone.get_or_insert_with(index);
+        let mut snapshot = Arc::clone(&self.snapshots.borrow());
+        if self.usage.is_tracked() {
+            let services = services_asked(query, self.zone(&mut cache, &snapshot));
+            let names: Vec<_> = services.iter().flatten().map(String::as_str).collect();
+            snapshot = self
+                .usage
+                .look_up(&names, self.settings.ttl, &self.snapshots)
+                .await;
+        }
+        let zone = self.zone(&mut cache, &snapshot);
         let reply = answer(query, zone, snapshot.trust != Trust::Alone, transport)?;
         self.counters.count(&reply);
         Some(reply)
+    }
+
+    /// Returns the index of a snapshot.
+    fn zone<'c>(&self, cache: &'c mut Cache, snapshot: &Snapshot) -> &'c Zone {
+        let distances = Arc::clone(&self.distances.borrow());
+        cache
+            .zone
+            .take_if(|zone| !zone.is_current(snapshot, &distances));
+        let index = || Zone::new(&self.settings, self.bound, snapshot, distances);
+        cache.zone.get_or_insert_with(index)
     }
 
     async fn measure(self: Arc<Self>) {
@@ -188,6 +220,11 @@ impl Server {
             _ = timeout(IDLE_TIMEOUT, evicted) => Err(io::ErrorKind::TimedOut.into()),
         }
     }
+}
+
+fn services_asked(query: &[u8], zone: &Zone) -> Option<Vec<String>> {
+    let question = Query::parse(query)?.question?;
+    Some(zone.services(zone.relative(&question.name)?))
 }
 
 async fn read_message(stream: &mut TcpStream) -> io::Result<Vec<u8>> {

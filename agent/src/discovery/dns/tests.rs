@@ -9,7 +9,7 @@ use serf_core::Status::{Alive, Failed};
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, ResourceRecord, TYPE};
 
-use super::{Arc, Transport, Zone, answer};
+use super::{Arc, Settings, Transport, Zone, answer};
 use crate::cluster::catalogue::fixture::{host, snapshot};
 use crate::cluster::catalogue::{Host, Instance, State};
 
@@ -20,8 +20,14 @@ fn zone_of(hosts: Vec<Host>, micros: &[(&str, u64)]) -> Zone {
         .iter()
         .map(|&(name, it)| (name.to_owned(), Duration::from_micros(it)));
     let bound = Ipv4Addr::UNSPECIFIED.into();
+    let settings = Settings {
+        addr: String::new(),
+        domain: "serf".to_owned(),
+        ttl: Duration::from_secs(70_000),
+        region_tag: "region".to_owned(),
+    };
     Zone::new(
-        "serf",
+        &settings,
         bound,
         &snapshot("lb", hosts),
         Arc::new(distances.collect()),
@@ -82,6 +88,7 @@ fn show(record: &ResourceRecord<'_>) -> String {
         RData::AAAA(ip) => Ipv6Addr::from(ip.address).to_string(),
         RData::SRV(it) => format!("{} {} {}", it.weight, it.port, it.target),
         RData::NS(it) => it.0.to_string(),
+        RData::PTR(it) => it.0.to_string(),
         RData::SOA(it) => it.mname.to_string(),
         other => panic!("{other:?}"),
     }
@@ -93,10 +100,14 @@ fn lookup(zone: &Zone, name: &str, kind: TYPE) -> Result<Vec<String>, RCODE> {
     assert_eq!(reply.questions[0].qname.to_string(), name);
     assert!(reply.has_flags(PacketFlag::RESPONSE | PacketFlag::RECURSION_DESIRED));
     let ours = reply.rcode() != RCODE::Refused;
+    let is_reverse = name.ends_with(".arpa");
+    let mut positive = reply.answers.iter().chain(&reply.additional_records);
+    assert!(positive.all(|record| record.ttl == 70_000));
+    assert!(reply.name_servers.iter().all(|record| record.ttl == 0));
     assert_eq!(reply.has_flags(PacketFlag::AUTHORITATIVE_ANSWER), ours);
     assert_eq!(
         reply.name_servers.len(),
-        usize::from(ours && reply.answers.is_empty())
+        usize::from(ours && !is_reverse && reply.answers.is_empty())
     );
     for glue in &reply.additional_records {
         let direct = lookup(zone, &glue.name.to_string(), glue.rdata.type_code());
@@ -124,6 +135,80 @@ fn members_and_services_resolve_nearest_first() {
         ("ns.serf", TYPE::A, "10.0.0.1"),
     ] {
         assert_eq!(lookup(&zone(), name, kind).unwrap().join(", "), expected);
+    }
+}
+
+#[test]
+fn nearest_names_give_the_own_region_and_else_the_nearest_other() {
+    let find = |own: &str, eu: &str, us: &str, name: &str| {
+        let web =
+            |name, ip, region, tag| host(name, ip, Alive, &[("region", region), ("svc:web", tag)]);
+        let hosts = vec![
+            host("lb", "10.0.0.1", Alive, &[("region", own)]),
+            web("eu1", "10.1.0.1", "eu", eu),
+            web("us1", "10.2.0.1", "us", us),
+            web("us2", "10.2.0.2", "us", us),
+            web("ap1", "10.3.0.1", "ap", "80"),
+            web("ap2", "10.3.0.2", "ap", "80"),
+            web("ap3", "10.3.0.3", "ap", "80"),
+        ];
+        // `us2` is unmeasured, and `ap1` has a poor coordinate.
+        let micros = [
+            ("eu1", 95_000),
+            ("us1", 80_000),
+            ("ap1", 10),
+            ("ap2", 200_000),
+            ("ap3", 210_000),
+        ];
+        lookup(&zone_of(hosts, &micros), name, TYPE::A).map(|found| found.join(" "))
+    };
+    let us = Ok("10.2.0.1 10.2.0.2".to_owned());
+    assert_eq!(
+        find("eu", "80", "80", "web.nearest.serf").unwrap(),
+        "10.1.0.1"
+    );
+    assert_eq!(find("eu", "80 down", "80", "web.nearest.serf"), us);
+    assert_eq!(find("mars", "80", "80", "_web._tcp.nearest.serf"), us);
+    let ap = find("eu", "80 out", "80 down", "web.nearest.serf");
+    assert_eq!(ap.unwrap(), "10.3.0.1 10.3.0.2 10.3.0.3");
+    assert_eq!(find("eu", "80", "80", "nearest.serf").unwrap(), "");
+    assert_eq!(
+        find("eu", "80", "80", "db.nearest.serf"),
+        Err(RCODE::NameError)
+    );
+}
+
+#[test]
+fn only_the_addresses_of_members_have_reverse_names() {
+    let v6 = format!("3.{}d.f.ip6.arpa", "0.".repeat(29));
+    let found = |name: &str| Ok(vec![name.to_owned()]);
+    for (name, expected) in [
+        ("2.0.0.10.in-addr.arpa", found("w1.node.serf")),
+        (&v6, found("W2.node.serf")),
+        ("5.0.0.10.in-addr.arpa", Err(RCODE::NameError)),
+        ("9.0.0.10.in-addr.arpa", Err(RCODE::Refused)),
+        ("0.10.in-addr.arpa", Err(RCODE::Refused)),
+        (&v6[2..], Err(RCODE::Refused)),
+    ] {
+        assert_eq!(lookup(&zone(), name, TYPE::PTR), expected, "{name}");
+    }
+    assert_eq!(lookup(&zone(), &v6, TYPE::A), Ok(Vec::new()));
+    let shared = ["a", "not valid"].map(|name| host(name, "10.0.0.1", Alive, &[]));
+    let names = lookup(
+        &zone_of(shared.into(), &[]),
+        "1.0.0.10.in-addr.arpa",
+        TYPE::PTR,
+    );
+    assert_eq!(names.unwrap(), ["a.node.serf", "0a000001-7946.addr.serf"]);
+}
+
+#[test]
+fn a_name_counts_as_a_use_of_its_service_only() {
+    for name in ["web.service", "_web._tcp.service", "web.nearest"] {
+        assert_eq!(zone().services(name), ["web"], "{name}");
+    }
+    for name in ["service", "w1.node", "cache.service"] {
+        assert!(zone().services(name).is_empty(), "{name}");
     }
 }
 

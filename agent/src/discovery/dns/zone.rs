@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use serf_core::Status;
 
+use super::Settings;
 use super::message::encode_name;
-use crate::cluster::catalogue::{Directory, Endpoint, Snapshot, State, is_name};
+use super::region::{self, UNMEASURED};
+use crate::cluster::catalogue::{Directory, Endpoint, Host, Snapshot, State, is_name};
 use crate::cluster::distance::Distances;
 
 /// Instances whose round-trip times differ by less than this take turns.
@@ -25,10 +27,18 @@ pub(super) const SRV_TARGET_OFFSET: usize = 6;
 
 pub(super) struct Zone {
     domain: String,
+    region_tag: String,
+    local: Option<Arc<Host>>,
     directory: Arc<Directory>,
     distances: Arc<Distances>,
     /// Relative to the domain, in lower case.
     names: HashMap<String, Entry>,
+    /// The names of services, by their lower case.
+    spellings: HashMap<String, Vec<String>>,
+    /// The encoded names of the listed members at each member's address. The first reverse lookup builds it.
+    reverse: OnceLock<HashMap<IpAddr, Vec<Vec<u8>>>>,
+    /// In seconds.
+    pub(super) ttl: u32,
     /// The encoded domain.
     pub(super) apex: Vec<u8>,
     /// The data of the SOA record.
@@ -42,8 +52,15 @@ enum Entry {
     /// Exists only because there are names below it. NXDOMAIN would deny those too (RFC 8020).
     Empty,
     Address(IpAddr),
-    /// The records are built by the first query.
-    Service(Vec<Endpoint>, OnceLock<Box<Records>>),
+    Service(Offer),
+}
+
+/// The usable instances behind a name. Their records are built by the first query.
+#[derive(Default)]
+struct Offer {
+    endpoints: Vec<Endpoint>,
+    all: OnceLock<Box<Records>>,
+    nearest: OnceLock<Box<Records>>,
 }
 
 /// What a name stands for.
@@ -98,20 +115,26 @@ impl<T> Tiers<T> {
 }
 
 impl Zone {
-    /// Indexes `snapshot` for a server that listens on `bound`. `domain` must pass [`is_domain`].
+    /// Indexes `snapshot` for a server that listens on `bound`. The domain must pass [`is_domain`].
     pub(super) fn new(
-        domain: &str,
+        settings: &Settings,
         bound: IpAddr,
         snapshot: &Snapshot,
         distances: Arc<Distances>,
     ) -> Self {
+        let domain = &settings.domain;
         let directory = &snapshot.directory;
         let own = |prefix| encode_name(&format!("{prefix}{domain}")).expect("the domain is valid");
         let local = directory
             .host(&snapshot.local)
             .filter(|_| bound.is_unspecified());
         let mut zone = Self {
-            domain: domain.to_owned(),
+            domain: domain.clone(),
+            region_tag: settings.region_tag.clone(),
+            local: directory.host(&snapshot.local).cloned(),
+            spellings: HashMap::new(),
+            reverse: OnceLock::new(),
+            ttl: settings.ttl.as_secs() as u32,
             directory: Arc::clone(directory),
             distances,
             names: HashMap::with_capacity(directory.hosts.len()),
@@ -129,6 +152,10 @@ impl Zone {
             zone.insert(name.to_owned(), Entry::Empty);
         }
         zone.insert("ns".to_owned(), Entry::Address(zone.server_ip));
+        for name in directory.services.keys() {
+            let spellings = zone.spellings.entry(name.to_ascii_lowercase());
+            spellings.or_default().push(name.clone());
+        }
         let mut offered: BTreeMap<(String, Option<String>), Vec<Endpoint>> = BTreeMap::new();
         for host in directory.hosts.iter().filter(|host| host.present) {
             zone.insert(node_name(&host.name), Entry::Address(host.addr.ip()));
@@ -155,7 +182,12 @@ impl Zone {
             }
         }
         for ((name, label), endpoints) in offered {
-            let entry = || Entry::Service(endpoints.clone(), OnceLock::new());
+            let entry = || {
+                Entry::Service(Offer {
+                    endpoints: endpoints.clone(),
+                    ..Offer::default()
+                })
+            };
             let prefix = label
                 .as_ref()
                 .map(|it| format!("{it}."))
@@ -199,25 +231,80 @@ impl Zone {
 
     /// Looks up a relative name in lower case.
     pub(super) fn find(&self, name: &str) -> Option<Found<'_>> {
-        Some(match self.names.get(name) {
+        let (entry, is_regional) = self.entry(name);
+        Some(match entry {
             None if name.is_empty() => Found::Apex,
             None => Found::Address(parse_address_name(name)?),
             Some(Entry::Empty) => Found::Empty,
             Some(Entry::Address(ip)) => Found::Address(*ip),
-            Some(Entry::Service(endpoints, records)) => {
-                Found::Service(records.get_or_init(|| Box::new(self.records(endpoints))))
+            Some(Entry::Service(offer)) if is_regional => {
+                Found::Service(offer.nearest.get_or_init(|| {
+                    let local = self.local.as_deref();
+                    let distance = |endpoint: &Endpoint| self.distance(endpoint);
+                    let chosen =
+                        region::nearest(&offer.endpoints, local, &self.region_tag, distance);
+                    Box::new(self.records(&chosen))
+                }))
             }
+            Some(Entry::Service(offer)) => Found::Service(
+                offer
+                    .all
+                    .get_or_init(|| Box::new(self.records(&offer.endpoints))),
+            ),
         })
     }
 
-    fn records(&self, endpoints: &[Endpoint]) -> Records {
-        // Unmeasured members come after measured ones, and those kept by self-preservation last.
-        let distance = |endpoint: &Endpoint| match self.distances.get(&endpoint.host.name) {
-            _ if endpoint.host.status != Status::Alive => Duration::MAX,
-            None => Duration::MAX / 2,
-            Some(distance) => *distance,
+    /// Returns the entry of a relative name, and whether that is below `nearest`, which mirrors `service`.
+    fn entry(&self, name: &str) -> (Option<&Entry>, bool) {
+        match name.strip_suffix("nearest") {
+            Some(below) if below.is_empty() || below.ends_with('.') => {
+                (self.names.get(&format!("{below}service")), true)
+            }
+            _ => (self.names.get(name), false),
+        }
+    }
+
+    /// Returns the services that a relative name asks for, as the catalogue spells them.
+    pub(super) fn services(&self, name: &str) -> Vec<String> {
+        let Some(Entry::Service(_)) = self.entry(name).0 else {
+            return Vec::new();
         };
-        let mut sorted: Vec<_> = endpoints.iter().map(|it| (distance(it), it)).collect();
+        // The service is the first label of `_web._tcp.service`, and otherwise the last but one.
+        let label = match name.strip_prefix('_') {
+            Some(labels) => labels.split('.').next(),
+            None => name.rsplit('.').nth(1),
+        };
+        let spellings = self.spellings.get(label.unwrap_or_default());
+        spellings.cloned().unwrap_or_default()
+    }
+
+    /// Returns the encoded names of the listed members at an address; `None` if no known member has it.
+    pub(super) fn names_of(&self, ip: IpAddr) -> Option<&[Vec<u8>]> {
+        let index = || {
+            let mut reverse: HashMap<_, Vec<_>> = HashMap::new();
+            for host in &self.directory.hosts {
+                let names = reverse.entry(host.addr.ip()).or_default();
+                if host.present {
+                    let by_node = self.name_of(host, host.addr.ip());
+                    names.push(by_node.unwrap_or_else(|| self.name_of_address(host.addr)));
+                }
+            }
+            reverse
+        };
+        self.reverse.get_or_init(index).get(&ip).map(Vec::as_slice)
+    }
+
+    /// Unmeasured members come after measured ones, and those kept by self-preservation last.
+    fn distance(&self, endpoint: &Endpoint) -> Duration {
+        match self.distances.get(&endpoint.host.name) {
+            _ if endpoint.host.status != Status::Alive => Duration::MAX,
+            None => UNMEASURED,
+            Some(distance) => *distance,
+        }
+    }
+
+    fn records(&self, endpoints: &[Endpoint]) -> Records {
+        let mut sorted: Vec<_> = endpoints.iter().map(|it| (self.distance(it), it)).collect();
         sorted.sort_by_key(|(distance, _)| *distance);
         let addresses = |family: fn(&IpAddr) -> bool| {
             let mut seen = HashSet::new();
@@ -238,20 +325,25 @@ impl Zone {
     fn srv(&self, endpoint: &Endpoint) -> Srv {
         let Endpoint { host, instance } = endpoint;
         let ip = endpoint.ip();
-        let domain = &self.domain;
-        let node = self.names.get(&node_name(&host.name));
-        let resolves = matches!(node, Some(Entry::Address(it)) if *it == ip);
-        let by_node = if resolves && instance.id == instance.service {
-            encode_name(&format!("{}.node.{domain}", host.name))
-        } else {
-            None
-        };
-        let target = by_node
-            .or_else(|| encode_name(&format!("{}.{domain}", address_name(endpoint.addr()))))
-            .expect("the domain leaves room for an address name");
+        let by_node = self
+            .name_of(host, ip)
+            .filter(|_| instance.id == instance.service);
+        let target = by_node.unwrap_or_else(|| self.name_of_address(endpoint.addr()));
         let fields = [1, instance.weight, instance.port].map(u16::to_be_bytes);
         let data = [fields.as_flattened(), &target].concat();
         Srv { data, ip }
+    }
+
+    /// Returns the encoded name of a member, if that is valid and resolves to `ip`.
+    fn name_of(&self, host: &Host, ip: IpAddr) -> Option<Vec<u8>> {
+        let node = self.names.get(&node_name(&host.name));
+        let resolves = matches!(node, Some(Entry::Address(it)) if *it == ip);
+        encode_name(&format!("{}.node.{}", host.name, self.domain)).filter(|_| resolves)
+    }
+
+    fn name_of_address(&self, addr: SocketAddr) -> Vec<u8> {
+        let name = format!("{}.{}", address_name(addr), self.domain);
+        encode_name(&name).expect("the domain leaves room for an address name")
     }
 }
 

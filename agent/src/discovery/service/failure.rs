@@ -7,6 +7,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
+use crate::system::secrets;
+
 pub(super) const UNTRUSTED: Failure = Failure::new(
     "the certificate is not trusted",
     "add it or its issuer to tls_ca_file",
@@ -49,6 +51,7 @@ impl Failure {
     pub(super) fn at(&self, target: &str) -> String {
         let Self { cause, remedy } = self;
         let separator = if remedy.is_empty() { "" } else { "; " };
+        let target = secrets::redact(target);
         format!("{cause} at {target:.68}{separator}{remedy}")
     }
 }

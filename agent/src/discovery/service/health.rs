@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::check::{Check, Kind};
+use crate::system::secrets;
 use crate::text;
 
 /// How long a check must pass after its second fall. Each further fall doubles it.
@@ -122,6 +123,8 @@ impl Health {
 pub(super) fn reason(check: &str, why: &str) -> String {
     let separator = if check.is_empty() { "" } else { ": " };
     let whole = format!("{check}{separator}{why}");
+    // Every member shows the reason, and none of them knows this agent's secrets.
+    let whole = secrets::redact(&whole);
     let mut bytes = 0;
     let fits = |c: &char| {
         bytes += c.len_utf8() + usize::from(matches!(c, '"' | '\\'));

@@ -1,8 +1,8 @@
 //! The variables of a template. Fields are computed when read, and every lookup is indexed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use minijinja::value::{Enumerator, Object, Value, from_args};
 use minijinja::{Error, ErrorKind, State};
@@ -11,9 +11,22 @@ use serf_core::{NodeState, StateValue, Tags};
 use super::remote::{mask, unmask};
 use crate::cluster::catalogue::is_internal;
 use crate::cluster::catalogue::{AllStates, Endpoint, Host, LastEvent, Snapshot};
+use crate::system::sync::lock;
+
+/// Collects the names of the services that a template reads.
+pub(super) type Reads = Arc<Mutex<BTreeSet<String>>>;
 
 /// Returns the variables for `snapshot`. A field that a [`Record`] does not have reads as `fallback`.
 pub(super) fn variables(snapshot: &Arc<Snapshot>, fallback: Option<&'static str>) -> Value {
+    tracked_variables(snapshot, fallback, Reads::default())
+}
+
+/// As [`variables`], and adds each service that is read to `reads`.
+pub(super) fn tracked_variables(
+    snapshot: &Arc<Snapshot>,
+    fallback: Option<&'static str>,
+    reads: Reads,
+) -> Value {
     let record = |subject| {
         let snapshot = Arc::clone(snapshot);
         Value::from_object(Record {
@@ -33,8 +46,12 @@ pub(super) fn variables(snapshot: &Arc<Snapshot>, fallback: Option<&'static str>
     };
     let services = directory.services.iter().map(|(name, service)| {
         let instances = service.usable.iter().cloned().map(Subject::Instance);
-        (name, instances.map(record).collect::<Value>())
+        (name.clone(), instances.map(record).collect::<Value>())
     });
+    let services = Services {
+        instances: services.collect(),
+        reads,
+    };
     let events = snapshot.events.iter();
     let events = events.map(|(name, last)| (mask(name), record(Subject::Event(last.clone()))));
     let state = NewestState {
@@ -53,9 +70,37 @@ pub(super) fn variables(snapshot: &Arc<Snapshot>, fallback: Option<&'static str>
         ("members", members(true)),
         ("gone", members(false)),
         ("state", Value::from_object(state)),
-        ("services", Value::from_pairs(services)),
+        ("services", Value::from_object(services)),
         ("events", Value::from_pairs(events)),
     ])
+}
+
+/// The usable instances of each service.
+#[derive(Debug)]
+struct Services {
+    instances: BTreeMap<String, Value>,
+    reads: Reads,
+}
+
+impl Object for Services {
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        let (name, instances) = self.instances.get_key_value(key.as_str()?)?;
+        lock(&self.reads).insert(name.clone());
+        Some(instances.clone())
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        Enumerator::Values(
+            self.instances
+                .keys()
+                .map(|name| name.as_str().into())
+                .collect(),
+        )
+    }
+
+    fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
+        Some(self.instances.len())
+    }
 }
 
 /// A value with a fixed set of fields. A missing field is a mistake in the template, whereas a

@@ -94,6 +94,8 @@ impl Templates {
                 },
                 template,
                 snapshots: catalogue.snapshots(),
+                usage: catalogue.usage(),
+                services: Arc::default(),
                 progress: catalogue.track_reader(),
                 running: self.running.subscribe(),
                 turn: Arc::clone(&self.turn),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, Value};
 
+use super::context::Reads;
 use super::error::Error;
 use super::{context, filters, nesting, remote, strict};
 use crate::cluster::catalogue::Snapshot;
@@ -44,10 +45,25 @@ pub(super) fn environment(steps: u64) -> Environment<'static> {
 
 /// Renders `source`. `name` appears in errors.
 pub(super) fn render(name: &str, source: &str, snapshot: &Arc<Snapshot>) -> Result<String, Error> {
+    render_tracked(name, source, snapshot, Reads::default())
+}
+
+/// As [`render`], and adds each service that the template reads to `reads`.
+pub(super) fn render_tracked(
+    name: &str,
+    source: &str,
+    snapshot: &Arc<Snapshot>,
+    reads: Reads,
+) -> Result<String, Error> {
     let hosts = snapshot.directory.hosts.iter();
     let items: usize = hosts.map(|host| 1 + host.instances.len()).sum();
     let steps = BASE_STEPS + STEPS_PER_ITEM * items as u64;
-    evaluate(name, source, context::variables(snapshot, None), steps)
+    evaluate(
+        name,
+        source,
+        context::tracked_variables(snapshot, None, reads),
+        steps,
+    )
 }
 
 pub(super) fn evaluate(

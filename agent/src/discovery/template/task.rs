@@ -10,13 +10,15 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::context::Reads;
 use super::error::Error;
 use super::file::Destination;
-use super::render::render;
+use super::render::render_tracked;
 use super::source::read;
-use crate::cluster::catalogue::{Snapshot, Snapshots, Trust};
+use crate::cluster::catalogue::{Held, Snapshot, Snapshots, Trust, Usage};
 use crate::monitoring::telemetry::Telemetry;
 use crate::system::shell;
+use crate::system::sync::lock;
 
 /// How long a check or a command may run.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -24,6 +26,9 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an update has the turn to itself. Updates take turns so that a reload does not see
 /// another template's unchecked file, but one that hangs must not hold up the rest.
 const TURN_LENGTH: Duration = Duration::from_secs(1);
+
+/// How long a template waits for the first verification of its services.
+const VERIFICATION_LIMIT: Duration = Duration::from_secs(10);
 
 /// In a check, stands for the path of the new file.
 const DRAFT_PLACEHOLDER: &str = "%s";
@@ -66,6 +71,9 @@ pub(super) struct Task {
     pub(super) source: Option<Arc<str>>,
     pub(super) destination: Destination,
     pub(super) snapshots: Snapshots,
+    pub(super) usage: Usage,
+    /// The services that the last rendering has read.
+    pub(super) services: Held,
     /// The version of the last snapshot that the destination reflects.
     pub(super) progress: watch::Sender<u64>,
     pub(super) running: watch::Receiver<()>,
@@ -178,7 +186,36 @@ impl Task {
             None => spawn_blocking(move || read(&path)).await??.into(),
         };
         self.source = Some(Arc::clone(&source));
-        spawn_blocking(move || render(&name, &source, &snapshot).map(Into::into)).await?
+        let text = self
+            .render_once(&name, &source, Arc::clone(&snapshot))
+            .await?;
+        if snapshot.has_verified(&*self.services) {
+            return Ok(text);
+        }
+        // The text may list instances that this agent cannot reach.
+        let mut snapshots = self.snapshots.clone();
+        let verified = snapshots.wait_for(|it| it.has_verified(&*self.services));
+        let _ = timeout(VERIFICATION_LIMIT, verified).await;
+        let snapshot = Arc::clone(&snapshots.borrow());
+        self.render_once(&name, &source, snapshot).await
+    }
+
+    /// Renders on a thread that may block, and records the services that are used.
+    async fn render_once(
+        &mut self,
+        name: &str,
+        source: &Arc<str>,
+        snapshot: Arc<Snapshot>,
+    ) -> Rendered {
+        let reads = Reads::default();
+        let (name, source, tracked) = (name.to_owned(), Arc::clone(source), Arc::clone(&reads));
+        let text =
+            spawn_blocking(move || render_tracked(&name, &source, &snapshot, tracked)).await??;
+        let services = std::mem::take(&mut *lock(&reads));
+        if services != *self.services {
+            self.services = self.usage.hold(services);
+        }
+        Ok(text.into())
     }
 
     async fn install_in_turn(&mut self, text: Arc<str>) -> Result<bool, Error> {

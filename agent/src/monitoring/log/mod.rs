@@ -5,22 +5,19 @@
 //! all levels are retained for monitors, which may want more detail than is printed.
 
 mod collector;
-mod redaction;
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use serf_core::keyring::{Key, Keyring};
 use tokio::sync::broadcast;
-use zeroize::Zeroizing;
 
 use collector::Collector;
-use redaction::Redaction;
 
 pub use crate::monitoring::level::{Level, UnknownLevel};
 use crate::monitoring::printer::{self, STDOUT};
 use crate::monitoring::syslog::Syslog;
+use crate::system::secrets;
 use crate::system::sync::lock;
 use crate::text;
 
@@ -84,7 +81,6 @@ pub struct Log {
 #[derive(Debug)]
 struct Shared {
     state: Mutex<State>,
-    redaction: Mutex<Redaction>,
     monitors: broadcast::Sender<Line>,
     format: Format,
     syslog: Option<Syslog>,
@@ -114,7 +110,6 @@ impl Log {
         Self {
             shared: Arc::new(Shared {
                 state: Mutex::new(state),
-                redaction: Mutex::default(),
                 monitors: broadcast::Sender::new(KEPT),
                 format,
                 syslog,
@@ -160,28 +155,15 @@ impl Log {
         (state.kept.iter().cloned().collect(), receiver)
     }
 
-    /// Hides these texts in all later lines.
-    pub(crate) fn hide(&self, secrets: Vec<Zeroizing<String>>) {
-        let mut redaction = lock(&self.shared.redaction);
-        secrets.into_iter().for_each(|secret| redaction.add(secret));
-    }
-
-    /// Hides the keys of this keyring, instead of those of the previous one.
-    pub(crate) fn hide_keyring(&self, keyring: &Keyring) {
-        lock(&self.shared.redaction).keyring = keyring.keys().iter().map(Key::to_base64).collect();
-    }
-
     /// Adds a line with the present time.
     pub fn record(&self, level: Level, component: &str, text: &str) {
         self.record_with(level, component, text, &[]);
     }
 
     fn record_with(&self, level: Level, component: &str, message: &str, fields: &[StoredField]) {
-        let redaction = lock(&self.shared.redaction);
-        let message = &*redaction.apply(message);
-        let redact = |(name, value): &StoredField| (*name, redaction.apply(value).into_owned());
+        let message = &*secrets::redact(message);
+        let redact = |(name, value): &StoredField| (*name, secrets::redact(value).into_owned());
         let fields = &fields.iter().map(redact).collect::<Vec<_>>();
-        drop(redaction);
         let long = message.len() > MAX_MESSAGE;
         let end = long
             .then(|| message.char_indices().nth(MAX_MESSAGE))

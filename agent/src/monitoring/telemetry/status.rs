@@ -112,7 +112,9 @@ impl StateUsage {
 
     pub(crate) fn read(&self) -> Vec<Reading> {
         let members = self.states.all();
-        let local = members.get(&self.local).map_or(0, |it| it.size());
+        let local = members.get(&self.local);
+        // Copies of cluster keys make way for other keys, so they are no reason for an alert.
+        let local = local.map_or(0, |it| it.size_without_copies());
         let total = members.values().map(|it| it.size()).sum();
         let cluster = self.states.cluster().size();
         let mut readings = Vec::new();

@@ -1,5 +1,6 @@
 //! Responses and their formats.
 
+use std::borrow::Cow;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::time::Duration;
@@ -8,10 +9,13 @@ use http_body_util::channel::Sender;
 use http_body_util::{Channel, Either, Full};
 use hyper::body::Bytes;
 use hyper::header::{
-    ALLOW, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS,
+    ALLOW, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Response, StatusCode};
 use serde::Serialize;
+
+use crate::system::secrets;
 
 /// A response whose body is complete or streamed.
 pub(super) type Reply = Response<Body>;
@@ -54,7 +58,7 @@ impl From<String> for Refusal {
 
 /// Sends a part of a streamed answer. Returns `false` if the client has gone or stalls.
 pub(super) async fn deliver(client: &mut Sender<Bytes>, part: impl Into<Bytes>) -> bool {
-    let sent = tokio::time::timeout(STALLED, client.send_data(part.into())).await;
+    let sent = tokio::time::timeout(STALLED, client.send_data(redacted(part.into()))).await;
     matches!(sent, Ok(Ok(())))
 }
 
@@ -94,7 +98,23 @@ pub(super) fn not_allowed(accepted: &'static str) -> Reply {
 }
 
 pub(super) fn respond(status: StatusCode, kind: &'static str, body: String) -> Reply {
-    of(status, kind, Either::Left(Full::new(Bytes::from(body))))
+    of(status, kind, Either::Left(Full::new(redacted(body.into()))))
+}
+
+/// Hides the secrets in a body, or in a part of one. Every response passes through here.
+fn redacted(body: Bytes) -> Bytes {
+    match secrets::redact_data(&body) {
+        Cow::Borrowed(_) => body,
+        Cow::Owned(hidden) => hidden.into(),
+    }
+}
+
+/// Returns the response that makes a browser ask for the token, as the password of any user.
+pub(super) fn unauthorized(why: String) -> Reply {
+    let mut reply = failed(StatusCode::UNAUTHORIZED, why);
+    let challenge = HeaderValue::from_static("Basic realm=\"Serf\", charset=\"UTF-8\"");
+    reply.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+    reply
 }
 
 /// Returns a streamed response. Dropping the sender ends it and closes the connection.

@@ -1,24 +1,28 @@
 //! Access control.
 //!
-//! Any client that reaches the address may read. An operator's browser is such a client, and other
-//! sites must not read or change anything through it. Cross-site requests are recognised by `Origin`
+//! Without `http_read_auth`, any client that reaches the address may read. An operator's browser is such a
+//! client, and other sites must not read or change anything through it. Cross-site requests are recognised by `Origin`
 //! and `Sec-Fetch-Site`, and DNS rebinding by a `Host` that is not one of the agent's names.
 
 use std::net::IpAddr;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
+use tokio::sync::watch;
 
-use crate::server::rpc::same;
+use crate::config::Secrets;
+use crate::security::tokens::Rights;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// Returns the names that are accepted without configuration: the node's, the host's, the one in
-/// `http_addr`, and the node's in the agent's DNS zone. `dns` is that server's address and domain.
-pub(crate) fn names(node: &str, http_addr: &str, dns: Option<&(String, String)>) -> Vec<String> {
+/// `http_addr`, and the node's in the agent's DNS zone. `domain` is that zone's.
+pub(crate) fn names(node: &str, http_addr: &str, domain: Option<&str>) -> Vec<String> {
     let host = gethostname::gethostname().to_string_lossy().into_owned();
     let mut names = vec![node.to_owned(), host, name(http_addr).to_owned()];
-    names.extend(dns.map(|(_, domain)| format!("{node}.node.{domain}")));
+    names.extend(domain.map(|domain| format!("{node}.node.{domain}")));
     names.retain(|name| !name.is_empty());
     names
 }
@@ -36,13 +40,17 @@ pub(super) enum Denied {
     ReadOnly,
     #[error("this needs the header 'Authorization: Bearer TOKEN' with the agent's http_auth")]
     Token,
+    #[error(
+        "this needs the agent's http_read_auth, in the header 'Authorization: Bearer TOKEN' or as the password of any user"
+    )]
+    ReadToken,
 }
 
 /// The conditions for a request.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct Access {
-    /// The token for writes. If it is empty, all writes are refused.
-    pub(crate) token: String,
+    /// The tokens in effect. Without one for writes, all writes are refused.
+    pub(crate) secrets: watch::Receiver<Secrets>,
     /// The accepted host names, besides IP addresses and `localhost`. `*.example.com` matches all
     /// names below that domain.
     pub(crate) names: Vec<String>,
@@ -52,7 +60,7 @@ impl Access {
     /// Checks that a request may be answered. Any site may link to the page.
     pub(super) fn admit(&self, headers: &HeaderMap, is_page: bool) -> Result<(), Denied> {
         let host = text(headers, &HOST).unwrap_or_default();
-        let trusted = host.is_empty() || self.is_own(name(host)) || self.knows_token(headers);
+        let trusted = host.is_empty() || self.is_own(name(host)) || self.rights(headers).is_some();
         if !trusted {
             return Err(Denied::Host {
                 given: host.to_owned(),
@@ -77,22 +85,46 @@ impl Access {
 
     /// Checks that a request may write.
     pub(super) fn admit_change(&self, headers: &HeaderMap) -> Result<(), Denied> {
-        if self.token.is_empty() {
+        if self.secrets.borrow().tokens.http.is_empty() {
             return Err(Denied::ReadOnly);
         }
-        if !self.knows_token(headers) {
+        if self.rights(headers) != Some(Rights::All) {
             return Err(Denied::Token);
         }
         Ok(())
     }
 
-    fn knows_token(&self, headers: &HeaderMap) -> bool {
-        let shown = headers.get(AUTHORIZATION).map(|it| it.as_bytes());
-        let shown = shown.and_then(|shown| match shown.split_at_checked("Bearer ".len()) {
-            Some((scheme, token)) if scheme.eq_ignore_ascii_case(b"Bearer ") => Some(token),
-            _ => None,
-        });
-        !self.token.is_empty() && shown.is_some_and(|it| same(it, self.token.as_bytes()))
+    /// Checks that a request may read.
+    pub(super) fn admit_read(&self, headers: &HeaderMap) -> Result<(), Denied> {
+        let needs_token = !self.secrets.borrow().tokens.http_read.is_empty();
+        if needs_token && self.rights(headers).is_none() {
+            return Err(Denied::ReadToken);
+        }
+        Ok(())
+    }
+
+    /// Returns when a reload has changed the tokens so that a request with these headers may not read.
+    pub(super) async fn revoked(mut self, headers: HeaderMap) {
+        while self.admit_read(&headers).is_ok() {
+            if self.secrets.changed().await.is_err() {
+                std::future::pending().await
+            }
+        }
+    }
+
+    /// Returns what the token of a request allows, if it has a valid one.
+    fn rights(&self, headers: &HeaderMap) -> Option<Rights> {
+        let header = headers.get(AUTHORIZATION)?.as_bytes();
+        let (scheme, shown) = split_at_first(header, b' ')?;
+        let tokens = &self.secrets.borrow().tokens;
+        if scheme.eq_ignore_ascii_case(b"Bearer") {
+            return tokens.http_rights(shown);
+        }
+        let pair = STANDARD.decode(shown).ok();
+        let pair = pair.filter(|_| scheme.eq_ignore_ascii_case(b"Basic"))?;
+        let (_user, password) = split_at_first(&pair, b':')?;
+        // A browser sends a password with every request, also with those that another site has caused.
+        tokens.http_rights(password).map(|_| Rights::Read)
     }
 
     fn is_own(&self, name: &str) -> bool {
@@ -100,6 +132,11 @@ impl Access {
             || matches_name("localhost", name)
             || self.names.iter().any(|own| matches_name(own, name))
     }
+}
+
+fn split_at_first(bytes: &[u8], separator: u8) -> Option<(&[u8], &[u8])> {
+    let index = bytes.iter().position(|byte| *byte == separator)?;
+    Some((&bytes[..index], &bytes[index + 1..]))
 }
 
 /// Compares host names, ignoring case and a final dot.
@@ -141,8 +178,15 @@ mod tests {
     }
 
     fn access() -> Access {
+        with_tokens("secret", "")
+    }
+
+    fn with_tokens(write: &str, read: &str) -> Access {
+        let mut secrets = Secrets::default();
+        write.clone_into(&mut secrets.tokens.http);
+        read.clone_into(&mut secrets.tokens.http_read);
         Access {
-            token: "secret".to_owned(),
+            secrets: watch::channel(secrets).1,
             names: vec!["web1".to_owned()],
         }
     }
@@ -176,8 +220,7 @@ mod tests {
 
     #[test]
     fn the_default_names_cover_the_node_the_zone_and_the_listen_address() {
-        let dns = ("127.0.0.1:8600".to_owned(), "serf".to_owned());
-        let found = names("n1", "serf.example:7374", Some(&dns));
+        let found = names("n1", "serf.example:7374", Some("serf"));
         for name in ["n1", "serf.example", "n1.node.serf"] {
             assert!(found.iter().any(|it| it == name), "{found:?}");
         }
@@ -210,6 +253,24 @@ mod tests {
     }
 
     #[test]
+    fn either_token_reads_and_a_password_never_writes() {
+        let access = with_tokens("secret", "reader");
+        let basic = |text: &str| format!("Basic {}", STANDARD.encode(text));
+        for (shown, reads, writes) in [
+            ("Bearer secret".to_owned(), true, true),
+            ("Bearer reader".to_owned(), true, false),
+            (basic("any:reader"), true, false),
+            (basic(":secret"), true, false),
+            (basic("reader:"), false, false),
+            ("Bearer ".to_owned(), false, false),
+        ] {
+            let headers = headers(&[("authorization", &shown)]);
+            assert_eq!(access.admit_read(&headers).is_ok(), reads, "{shown}");
+            assert_eq!(access.admit_change(&headers).is_ok(), writes, "{shown}");
+        }
+    }
+
+    #[test]
     fn writes_need_the_token_and_are_refused_if_none_is_configured() {
         let with = |value: &str| headers(&[("authorization", value)]);
         assert_eq!(access().admit_change(&with("Bearer secret")), Ok(()));
@@ -217,7 +278,7 @@ mod tests {
             assert!(access().admit_change(&with(wrong)).is_err(), "{wrong}");
         }
         assert!(access().admit_change(&HeaderMap::new()).is_err());
-        let without = Access::default().admit_change(&with("Bearer "));
+        let without = with_tokens("", "").admit_change(&with("Bearer "));
         assert_eq!(without, Err(Denied::ReadOnly));
     }
 }

@@ -36,7 +36,7 @@ use crate::agent::health::conditions::Condition;
 use crate::agent::operations::diagnosis::Observer;
 use crate::agent::publish::announcer::Announcer;
 use crate::agent::reports::story::Stories;
-use crate::cluster::catalogue::Snapshots;
+use crate::cluster::catalogue::{Snapshots, Usage};
 use crate::cluster::distance::DistanceCache;
 use crate::diagnostics::demo::Demo;
 use crate::monitoring::telemetry::Reading;
@@ -56,6 +56,7 @@ pub(crate) type Report<T> = Box<dyn Fn(&Stats) -> T + Send + Sync>;
 pub(crate) struct Backend {
     /// Members and services.
     pub(crate) snapshots: Snapshots,
+    pub(crate) usage: Usage,
     pub(crate) stories: Arc<Stories>,
     pub(crate) events: AcceptedEvents,
     pub(crate) sender: EventSender,

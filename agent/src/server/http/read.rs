@@ -1,6 +1,7 @@
 //! Routes that read the catalogue.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hyper::StatusCode;
 use serde::Serialize;
@@ -15,7 +16,7 @@ use super::roster::{Entry, Roster, timestamp};
 use crate::agent::health::conditions;
 use crate::agent::operations::diagnosis::Observer;
 use crate::agent::publish::state::Wanted;
-use crate::cluster::catalogue::{Host, Snapshot, Trust};
+use crate::cluster::catalogue::{Host, Snapshot, Trust, Usage};
 use crate::cluster::distance::DistanceCache;
 use crate::rpc::protocol::Happening;
 use crate::security::bans::Bans;
@@ -82,17 +83,29 @@ pub(super) async fn members(
 }
 
 /// Rounds to 10 µs, which is finer than the accuracy of an estimate.
-pub(super) fn milliseconds(time: std::time::Duration) -> f64 {
+pub(super) fn milliseconds(time: Duration) -> f64 {
     (time.as_secs_f64() * 100_000.0).round() / 100.0
 }
 
-pub(super) async fn services(roster: &Roster, query: Option<&str>) -> Result<Reply, Refusal> {
+pub(super) async fn services(
+    roster: &Roster,
+    usage: &Usage,
+    query: Option<&str>,
+) -> Result<Reply, Refusal> {
     let params = Params::parse(
         query,
         &["name", "state", "node", "tag", "id", "service_tag"],
     );
     let params = params?.only("state", STATES)?;
-    let view = trusted(roster).await?;
+    let mut view = trusted(roster).await?;
+    // A client that names no service, and also wants unusable instances, only looks at the cluster.
+    if !params.all("name").is_empty() || params.all("state") == ["up"] {
+        let names = view.directory.services.keys().map(String::as_str);
+        let names: Vec<_> = names.filter(|name| params.takes("name", name)).collect();
+        view = usage
+            .look_up(&names, Duration::ZERO, &roster.snapshots)
+            .await;
+    }
     let mut found: Vec<_> = instances(&view, &params, "name").map(|it| it.1).collect();
     found.retain(|it| params.takes("node", it.node) && params.takes("id", it.id));
     found.sort_by_key(|it| (it.service, it.node));

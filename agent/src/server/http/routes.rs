@@ -7,7 +7,7 @@ use hyper::{Method, Request, StatusCode};
 use serde_json::json;
 
 use super::activity::Activity;
-use super::answer::{Answer, Refusal, failed, json, not_allowed};
+use super::answer::{Answer, Refusal, failed, json, not_allowed, unauthorized};
 use super::follow::{self, Feed};
 use super::guard::Access;
 use super::limits::Limits;
@@ -65,8 +65,18 @@ const CHANGES: [&str; 8] = [
 const DEMO: &str = "/v1/demo";
 
 pub(super) async fn answer(request: Request<Incoming>, client: &Client, server: &Server) -> Answer {
+    let revoked = server.access.clone().revoked(request.headers().clone());
     let answer = route(request, client, server).await;
-    answer.unwrap_or_else(|Refusal(status, text)| failed(status, text).into())
+    let mut answer = answer.unwrap_or_else(|Refusal(status, text)| failed(status, text).into());
+    if let Some(work) = answer.work.take() {
+        answer.work = Some(Box::pin(async {
+            tokio::select! {
+                () = work => {}
+                () = revoked => {}
+            }
+        }));
+    }
+    answer
 }
 
 async fn route(
@@ -91,12 +101,21 @@ async fn route(
         let text = format!("unknown path: expected one of {paths}");
         return Err(Refusal(StatusCode::NOT_FOUND, text));
     }
-    if path == "/metrics" || probes::HEALTH_PATHS.contains(&path.as_str()) {
-        return Ok(
-            probes::answer(&path, backend, &server.limits, &server.roster)
-                .await
-                .into(),
-        );
+    let is_probe = probes::HEALTH_PATHS.contains(&path.as_str());
+    let may_read = server.access.admit_read(request.headers());
+    if let Err(why) = &may_read
+        && !is_probe
+        && !changes
+    {
+        return Ok(unauthorized(why.to_string()).into());
+    }
+    if path == "/metrics" || is_probe {
+        let reply = probes::answer(&path, backend, &server.limits, &server.roster).await;
+        // Load balancers and orchestrators need only the status, and seldom can send a token.
+        return Ok(match may_read {
+            Ok(()) => reply.into(),
+            Err(_) => json(reply.status(), &json!({})).into(),
+        });
     }
     let access = &server.access;
     let headers = request.headers();
@@ -117,7 +136,7 @@ async fn route(
     let reply = match path.as_str() {
         "/" => page::page(backend.demo.as_ref().map_or("", |demo| &demo.token)),
         "/v1/members" => read::members(roster, &server.distance_cache, query).await?,
-        "/v1/services" => read::services(roster, query).await?,
+        "/v1/services" => read::services(roster, &backend.usage, query).await?,
         "/v1/states" => read::states(roster, node, query).await?,
         "/v1/targets" => read::targets(roster, query).await?,
         "/v1/why" => read::why(roster, backend, query).await?,

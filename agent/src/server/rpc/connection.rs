@@ -17,7 +17,7 @@ use rmpv::Value;
 use serf_core::KeyOperation;
 use serf_core::StateScope;
 use tokio::io::AsyncRead;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, timeout, timeout_at};
 use zeroize::Zeroizing;
@@ -26,6 +26,8 @@ use super::Server;
 use super::pending::Pending;
 use super::subscription::Output;
 use crate::agent::Agent;
+use crate::config::Secrets;
+use crate::handler::Responder;
 use crate::rpc::codec::{Decode, Encode, Malformed};
 use crate::rpc::frame::{FrameReader, Limits};
 use crate::rpc::protocol::{self as msg, command, error};
@@ -55,6 +57,8 @@ pub(super) enum Closed {
     TimedOut,
     #[error("evicted as idle at the connection limit")]
     Crowded,
+    #[error("a reload has changed the tokens, and the client's is no longer valid")]
+    Revoked,
 }
 
 /// A client's connection.
@@ -75,11 +79,15 @@ pub(super) struct Connection {
     authenticated: bool,
     /// Whether the client has shown the token of `rpc_read_auth`.
     read_only: bool,
+    /// The token that it has shown, which is checked again when `secrets` change.
+    token: Zeroizing<String>,
+    secrets: watch::Receiver<Secrets>,
     auth_refusals: u32,
     subscriptions: HashMap<u64, Subscription>,
     tasks: JoinSet<io::Result<()>>,
     monitor: Option<u64>,
     pending: Pending,
+    responder: Responder,
 }
 
 /// An open stream, monitor or query. Dropping `stop` ends it between two records.
@@ -120,8 +128,12 @@ impl Connection {
     pub(super) fn new(stream: Stream, peer: String, server: Arc<Server>) -> Self {
         let (source, sink) = stream.split();
         let agent = Arc::clone(&server.agent);
-        let authenticated = agent.rpc_auth.is_empty();
+        let secrets = agent.secrets.subscribe();
+        let authenticated = secrets.borrow().tokens.rpc.is_empty();
         Self {
+            responder: agent.responders.add(),
+            token: Zeroizing::default(),
+            secrets,
             server,
             agent,
             peer,
@@ -189,8 +201,9 @@ impl Connection {
             self.subscriptions.retain(|_, open| !open.has_ended());
             let idle = self.subscriptions.is_empty();
             tokio::select! {
-                // Requests that have arrived are answered first.
+                // Requests that have arrived are answered first, unless their token has been revoked.
                 biased;
+                Ok(()) = self.secrets.changed() => self.review_token()?,
                 value = read(&mut self.frames, &mut self.deadline) => return value,
                 Some(ended) = self.tasks.join_next() => check(ended)?,
                 () = &mut needed, if idle => return Err(Closed::Crowded),
@@ -220,7 +233,7 @@ impl Connection {
     }
 
     /// Builds an expensive response, such as a list of all members, on another thread, because this one
-    /// runs the node.
+    /// dispatches the node's events.
     async fn reply_aside<B: Encode>(
         &self,
         work: impl FnOnce() -> (String, B) + Send + 'static,
@@ -389,12 +402,6 @@ fn check(ended: Result<io::Result<()>, JoinError>) -> Result<(), Closed> {
         Ok(result) => Ok(result?),
         Err(panicked) => Err(Closed::Request(panicked.to_string())),
     }
-}
-
-/// Compares in constant time, which does not reveal the position of a difference.
-pub(crate) fn same(a: &[u8], b: &[u8]) -> bool {
-    let differing = a.iter().zip(b).fold(0, |bits, (a, b)| bits | (a ^ b));
-    a.len() == b.len() && differing == 0
 }
 
 #[cfg(test)]

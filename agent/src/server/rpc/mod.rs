@@ -2,7 +2,7 @@
 //!
 //! Everything a client can do is bounded: the size of a request, the time it may take to arrive, the
 //! number of connections and of subscriptions on each, and the records that wait for a slow reader.
-//! Expensive responses are built off the node's thread. A client that stalls or sends garbage loses only
+//! Expensive responses are built on other threads. A client that stalls or sends garbage loses only
 //! its own connection.
 
 mod connection;
@@ -11,6 +11,7 @@ mod listener;
 mod members;
 mod pending;
 mod query;
+mod redaction;
 mod state;
 mod stats;
 mod strangers;
@@ -27,7 +28,6 @@ use crate::diagnostics::scenario::Setup;
 use crate::rpc::protocol::ReloadResponse;
 use crate::system::connection_limit::ConnectionLimit;
 use connection::Connection;
-pub(crate) use connection::same;
 pub(crate) use listener::Listener;
 pub(crate) use query::{SILENT, ask, declined};
 use strangers::Strangers;

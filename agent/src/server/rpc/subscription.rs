@@ -1,7 +1,9 @@
 //! Streams and monitors: records that a connection sends without a request for each.
 
+use std::borrow::Cow;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
@@ -10,6 +12,7 @@ use tokio::task::spawn_blocking;
 use zeroize::Zeroizing;
 
 use super::pending::Pending;
+use super::redaction::redact;
 use crate::handler::EventFilter;
 use crate::handler::event::{AgentEvent, Loss};
 use crate::monitoring::log::{Level, Line};
@@ -25,7 +28,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of event records that are collected for one write.
 const MAX_WRITE_BYTES: usize = 64 * 1024;
 
-/// The number of members above which an event's record is encoded off the node's thread.
+/// The number of members above which an event's record is encoded on another thread.
 const MANY: usize = 100;
 
 /// The sending side of a connection, shared by its commands and its subscriptions. Messages are
@@ -33,13 +36,21 @@ const MANY: usize = 100;
 #[derive(Debug, Clone)]
 pub(super) struct Output {
     half: Arc<Mutex<Sink>>,
+    hides_secrets: Arc<AtomicBool>,
 }
 
 impl Output {
     pub(super) fn new(half: Sink) -> Self {
         Self {
             half: Arc::new(Mutex::new(half)),
+            hides_secrets: Arc::default(),
         }
+    }
+
+    /// Decides whether secrets are hidden even in data, such as tags, values and payloads. A client that may
+    /// write gets those unchanged, because it may write them back.
+    pub(super) fn hide_secrets(&self, hides: bool) {
+        self.hides_secrets.store(hides, Ordering::Relaxed);
     }
 
     /// Sends a response or a record. After an error, and also if the future is dropped midway,
@@ -56,7 +67,13 @@ impl Output {
     }
 
     /// As [`send`](Self::send), for bytes that [`response`] has encoded.
-    pub(super) async fn write(&self, mut rest: &[u8]) -> io::Result<()> {
+    pub(super) async fn write(&self, messages: &[u8]) -> io::Result<()> {
+        let messages = if self.hides_secrets.load(Ordering::Relaxed) {
+            redact(messages)
+        } else {
+            Cow::Borrowed(messages)
+        };
+        let mut rest = &*messages;
         let mut half = self.half.lock().await;
         while !rest.is_empty() {
             let written = tokio::time::timeout(WRITE_TIMEOUT, half.write(rest)).await??;

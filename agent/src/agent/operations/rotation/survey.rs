@@ -7,11 +7,11 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use serf_core::{Member, Name, NoAnswer, Query, QueryParams, Status};
-use serf_tokio::{Answer, Handle};
+use serf_core::{Name, NoAnswer, Query, QueryParams};
+use serf_tokio::{Answer, Answers, Handle};
 
 use super::roster::Absence;
-use crate::diagnostics::reachability::is_recent_release;
+use crate::agent::operations::audience::{self, Audience};
 use crate::text::{self, refusal};
 
 pub(crate) const QUERY_NAME: &str = "serf:rotation";
@@ -22,8 +22,8 @@ const REPEATS: usize = 2;
 /// The members that relay a copy of each answer to a repeated query.
 const RELAYS: u8 = 2;
 
-/// The space for names in a repeated query. If they need more, it goes to all members.
-const MAX_FILTER_BYTES: usize = 256;
+/// The first release that knows the query.
+const SINCE: [u32; 3] = [0, 1, 5];
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Response {
@@ -43,22 +43,31 @@ pub(super) struct Survey {
     without_file: BTreeSet<Name>,
 }
 
-/// Asks all live members. Fails if one of them cannot keep a new key.
+/// Asks the live members that know the query. Fails if one of them cannot keep a new key.
 pub(super) async fn ask(node: &Handle) -> Result<Survey, String> {
-    let mut members = node.members().await.map_err(|error| error.to_string())?;
-    members.retain(|member| member.status() == Status::Alive);
-    let names: BTreeSet<_> = members.iter().map(Member::name).cloned().collect();
+    let members = node.members().await.map_err(|error| error.to_string())?;
+    let audience = Audience::of(&members, node.name(), SINCE);
+    let names = audience.knowing().iter().chain(&audience.others);
+    let names: BTreeSet<_> = names.cloned().collect();
     let mut survey = Survey {
         unchecked: names.clone(),
         reliable: names,
         ..Survey::default()
     };
-    survey.round(node, QueryParams::default()).await?;
-    for _ in 0..REPEATS {
-        members.retain(|member| may_respond(member) && survey.unchecked.contains(member.name()));
-        if !members.is_empty() {
-            survey.round(node, addressed_to(&members)).await?;
-        }
+    let mut targets = audience.knowing().to_vec();
+    for round in 0..=REPEATS {
+        let is_relayed = round > 0 && audience::fit_in_one(&targets);
+        let params = QueryParams {
+            request_ack: true,
+            relay_factor: if is_relayed { RELAYS } else { 0 },
+            ..QueryParams::default()
+        };
+        let parts = audience
+            .ask(node, (QUERY_NAME, &[]), &targets, params)
+            .await;
+        let parts = parts.map_err(|error| refusal::of_call(&error))?;
+        survey.collect(parts, &targets).await;
+        targets.retain(|name| survey.unchecked.contains(name));
     }
     if !survey.without_file.is_empty() {
         return Err(format!(
@@ -72,32 +81,26 @@ pub(super) async fn ask(node: &Handle) -> Result<Survey, String> {
 }
 
 impl Survey {
-    async fn round(&mut self, node: &Handle, mut params: QueryParams) -> Result<(), String> {
-        params.request_ack = true;
-        let mut unheard = if params.filter_nodes.is_empty() {
-            self.unchecked.clone()
-        } else {
-            params.filter_nodes.iter().cloned().collect()
-        };
-        let answers = node.query(QUERY_NAME, &[], params).await;
-        let mut answers = answers.map_err(|error| refusal::of_call(&error))?;
-        while let Some(answer) = answers.next().await {
-            match answer {
-                Answer::Ack { from } => {
-                    unheard.remove(&from);
+    async fn collect(&mut self, parts: Vec<Answers>, targets: &[Name]) {
+        let mut unheard: BTreeSet<_> = targets.iter().collect();
+        for mut answers in parts {
+            while let Some(answer) = answers.next().await {
+                match answer {
+                    Answer::Ack { from } => {
+                        unheard.remove(&from);
+                    }
+                    Answer::Response { from, payload } => self.note_response(from, &payload),
+                    Answer::Declined {
+                        from,
+                        why: NoAnswer::TooLarge,
+                    } => {
+                        self.reliable.remove(&from);
+                    }
+                    _ => {}
                 }
-                Answer::Response { from, payload } => self.note_response(from, &payload),
-                Answer::Declined {
-                    from,
-                    why: NoAnswer::TooLarge,
-                } => {
-                    self.reliable.remove(&from);
-                }
-                _ => {}
             }
         }
         self.reliable.retain(|name| !unheard.contains(name));
-        Ok(())
     }
 
     fn note_response(&mut self, from: Name, payload: &[u8]) {
@@ -110,21 +113,6 @@ impl Survey {
             }
         }
     }
-}
-
-/// Earlier releases and HashiCorp's agents do not know the query.
-fn may_respond(member: &Member) -> bool {
-    is_recent_release(member) || member.release() == "unknown"
-}
-
-fn addressed_to(members: &[Member]) -> QueryParams {
-    let names = members.iter().map(Member::name);
-    let mut params = QueryParams::default();
-    if names.clone().map(|name| name.len() + 1).sum::<usize>() <= MAX_FILTER_BYTES {
-        params.filter_nodes = names.cloned().collect();
-        params.relay_factor = RELAYS;
-    }
-    params
 }
 
 pub(super) async fn respond(node: &Handle, query: &Query, mut response: Response) {

@@ -27,6 +27,11 @@ pub(in crate::cluster::catalogue) enum Dialled {
     Silent,
 }
 
+/// Returns the instances that may stay listed, and that have not opted out of connections.
+fn dialable(host: &Host) -> impl Iterator<Item = &Arc<Instance>> {
+    healthy(host).filter(|it| it.verify)
+}
+
 impl Doubt {
     /// Returns the members whose turn it is to be dialled again.
     fn retries(&self) -> impl Iterator<Item = &Missing> {
@@ -46,8 +51,8 @@ impl Doubt {
         let due = regular.chain(self.retries());
         for Missing { host, .. } in due.filter(|_| self.is_active()) {
             targets.insert(host.addr);
-            targets.extend(healthy(host).map(|it| host.addr_of(it)));
-            services.extend(healthy(host).map(|it| &it.service));
+            targets.extend(dialable(host).map(|it| host.addr_of(it)));
+            services.extend(dialable(host).map(|it| &it.service));
         }
         targets.extend(self.controls(&services));
         targets
@@ -58,7 +63,7 @@ impl Doubt {
     fn controls(&self, services: &BTreeSet<&String>) -> Vec<SocketAddr> {
         let mut candidates: BTreeMap<&str, Vec<SocketAddr>> = BTreeMap::new();
         for host in self.alive.iter().filter(|host| !host.suspected) {
-            for instance in healthy(host).filter(|instance| services.contains(&instance.service)) {
+            for instance in dialable(host).filter(|instance| services.contains(&instance.service)) {
                 candidates
                     .entry(&instance.service)
                     .or_default()

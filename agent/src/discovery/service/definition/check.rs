@@ -18,6 +18,9 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3600);
 
+/// A header whose name contains one of these words holds a secret.
+const CREDENTIAL_HEADERS: [&str; 6] = ["auth", "cookie", "key", "password", "secret", "token"];
+
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
 #[serde(
     default,
@@ -85,6 +88,18 @@ impl CheckDefinition {
         self.http = hide_credentials(&self.http, mask);
         let values = self.header.values_mut().flatten();
         values.for_each(|value| mask.clone_into(value));
+    }
+
+    /// Returns the password in the URL, and the values of headers that authenticate, without a scheme.
+    pub(super) fn credentials(&self) -> Vec<&str> {
+        let authenticates = |name: &str| {
+            let name = name.to_ascii_lowercase();
+            CREDENTIAL_HEADERS.iter().any(|word| name.contains(word))
+        };
+        let headers = self.header.iter().filter(|(name, _)| authenticates(name));
+        let values = headers.flat_map(|(_, values)| values);
+        let values = values.filter_map(|value| value.split_whitespace().last());
+        values.chain(password(&self.http)).collect()
     }
 
     pub(super) fn validate(&self, origin: Origin) -> Result<Check, Problem> {
@@ -208,4 +223,9 @@ fn hide_credentials(url: &str, mask: &str) -> String {
         Some(at) => format!("{scheme}{mask}{}", &rest[at..]),
         None => url.to_owned(),
     }
+}
+
+fn password(url: &str) -> Option<&str> {
+    let authority = url.split_once("://")?.1.split(['/', '?']).next()?;
+    Some(authority.rsplit_once('@')?.0.split_once(':')?.1)
 }

@@ -42,6 +42,8 @@ pub(crate) struct Definition {
     #[serde(skip_serializing_if = "is_default")]
     preserve: Option<bool>,
     #[serde(skip_serializing_if = "is_default")]
+    verify: Option<bool>,
+    #[serde(skip_serializing_if = "is_default")]
     check: Option<CheckDefinition>,
     #[serde(skip_serializing_if = "is_default")]
     checks: Vec<CheckDefinition>,
@@ -79,6 +81,12 @@ impl Definition {
     pub(crate) fn hide_secrets(&mut self, mask: &str) {
         let checks = self.check.iter_mut().chain(&mut self.checks);
         checks.for_each(|check| check.hide_secrets(mask));
+    }
+
+    /// Returns the passwords and tokens of its checks.
+    pub(crate) fn credentials(&self) -> impl Iterator<Item = &str> {
+        let checks = self.check.iter().chain(&self.checks);
+        checks.flat_map(CheckDefinition::credentials)
     }
 
     fn validate(mut self, id: &str, origin: Origin) -> Result<Service, Problem> {
@@ -121,6 +129,7 @@ impl Definition {
                 address,
                 hostname: hostname.clone(),
                 preserve: self.preserve != Some(false),
+                verify: self.verify != Some(false),
                 tags: self.tags.clone(),
                 meta: self.meta.clone(),
                 weight: self.weight.unwrap_or(1),

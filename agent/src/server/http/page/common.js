@@ -13,7 +13,8 @@ const milliseconds = value => `${value < 10 ? Number(value.toPrecision(2)) : Mat
 const counted = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 const shorten = (text, limit) => text.length > limit ? text.slice(0, limit) + "…" : text;
 const coloured = (state, element) => { element.dataset.state = state; return element; };
-const get = path => fetch(path, { signal: AbortSignal.timeout(20000) }).then(it => it.json());
+// A relative URL would inherit the password of the page's, and fetch refuses one.
+const get = path => fetch(location.origin + path, { signal: AbortSignal.timeout(20000) }).then(it => it.json());
 
 // Returns the first few names, and the number of the others.
 function some(names, limit = 3) {

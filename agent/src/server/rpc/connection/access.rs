@@ -1,8 +1,9 @@
 //! Who a client is, and what its token allows.
 
-use super::{Connection, Replied, in_time, refused, same};
+use super::{Closed, Connection, Replied, in_time, refused};
 use crate::agent::reports::audit::Client;
 use crate::rpc::protocol::{self as msg, command, error};
+use crate::security::tokens::Rights;
 
 /// Returns whether the read-only token allows a command. One that is not listed here needs `rpc_auth`.
 /// `queue` checks its request itself.
@@ -38,18 +39,39 @@ impl Connection {
 
     pub(super) async fn auth(&mut self) -> Replied {
         let request: msg::AuthRequest = self.body().await?;
-        let shows = |token: &str| same(request.auth_key.as_bytes(), token.as_bytes());
-        let read_token = &self.agent.secrets.rpc_read_auth;
-        let read_only = !read_token.is_empty() && shows(read_token);
-        if !read_only && !shows(&self.agent.rpc_auth) {
+        let rights = self.secrets.borrow().tokens.rpc_rights(&request.auth_key);
+        let Some(rights) = rights else {
             return Err(refused(error::INVALID_AUTH));
-        }
-        self.read_only = read_only;
+        };
+        self.token = request.auth_key.into();
+        self.grant(rights);
         if !self.authenticated {
             self.authenticated = true;
             self.trust();
         }
         self.reply().await
+    }
+
+    /// Applies the current tokens to a client that has authenticated. Fails if its own is not among them.
+    pub(super) fn review_token(&mut self) -> Result<(), Closed> {
+        let tokens = self.secrets.borrow().tokens.clone();
+        if self.authenticated {
+            let is_open = tokens.rpc.is_empty();
+            let rights = is_open
+                .then_some(Rights::All)
+                .or(tokens.rpc_rights(&self.token));
+            self.grant(rights.ok_or(Closed::Revoked)?);
+        }
+        Ok(())
+    }
+
+    fn grant(&mut self, rights: Rights) {
+        self.read_only = rights == Rights::Read;
+        self.output.hide_secrets(self.read_only);
+        if self.read_only {
+            // No query waits for the streams that it already has.
+            self.responder = self.agent.responders.add();
+        }
     }
 
     /// Refuses a command that the read-only token does not allow, and leaves the connection usable.

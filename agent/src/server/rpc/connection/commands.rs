@@ -121,6 +121,9 @@ impl Connection {
         }
         let filters = EventFilter::parse_stream_list(&request.filter);
         let filters = filters.map_err(|_| refused(error::INVALID_FILTER))?;
+        if !self.read_only && !filters.contains(&EventFilter::Passive) {
+            self.responder.start_stream(seq, &filters);
+        }
         let events = self.agent.events.subscribe();
         let pending = self.pending.clone();
         self.subscribe(|output, stop| stream(seq, filters, events, pending, output, stop))
@@ -236,6 +239,7 @@ impl Connection {
     pub(super) async fn stop(&mut self) -> Replied {
         let request: msg::StopRequest = self.body().await?;
         if let Some(Subscription { stop, ended }) = self.subscriptions.remove(&request.stop) {
+            self.responder.stop_stream(request.stop);
             drop(stop);
             // So that no record comes after the answer. It ends by being dropped.
             let _ = ended.await;

@@ -3,7 +3,7 @@
 use super::{Connection, Replied, refused};
 use crate::handler::{Selection, Waiting};
 use crate::rpc::protocol as msg;
-use crate::system::store;
+use crate::system::{secrets, store};
 
 const MAX_LISTED: usize = 1000;
 
@@ -40,7 +40,7 @@ impl Connection {
 fn describe(waiting: &Waiting) -> msg::QueuedRun {
     let event = &waiting.event;
     msg::QueuedRun {
-        handler: waiting.command.to_string(),
+        handler: secrets::redact(&waiting.command).into_owned(),
         event: event.kind().to_owned(),
         name: event.name().unwrap_or_default().to_owned(),
         from: event.sender().map(ToString::to_string).unwrap_or_default(),

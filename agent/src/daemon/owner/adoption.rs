@@ -1,0 +1,81 @@
+//! `adopt_snapshot`: merges the keys and bans that were set aside into the store, once.
+
+use std::path::Path;
+
+use serf_core::ClusterState;
+use serf_tokio::files::{Store, Transaction};
+
+use super::{STORE_SUFFIX, name_of, with_suffix};
+
+/// Has the path of each copy that was adopted. A setting that stays in the configuration, and then in an
+/// image, must not bring it into a third cluster.
+pub(super) const TABLE: &str = "adopted";
+
+const CLUSTER_KEYS: &str = "cluster-keys";
+const LOCAL_KEYS: &str = "local-keys";
+const BANS: &str = "bans";
+
+/// Adopts the copy at `path`, and logs the outcome. A failure does not keep the agent from starting, because
+/// the setting may be meant for other hosts.
+pub(super) fn adopt(store: &Store, path: &str, node_name: &str) {
+    let path = path.strip_suffix(STORE_SUFFIX).unwrap_or(path);
+    if store.load(TABLE).contains_key(path.as_bytes()) {
+        tracing::info!(target: "agent", "{path} has been adopted before; adopt_snapshot can be removed");
+        return;
+    }
+    let foreign = match open(Path::new(path)) {
+        Ok(foreign) => foreign,
+        Err(why) => return tracing::warn!(target: "agent", "Cannot adopt {path}: {why}"),
+    };
+    let mut transaction = Transaction::new();
+    let keys = merge_cluster_keys(store, &foreign, &mut transaction);
+    add_missing(BANS, store, &foreign, &mut transaction);
+    if name_of(&foreign).as_deref() == Some(node_name) {
+        add_missing(LOCAL_KEYS, store, &foreign, &mut transaction);
+    }
+    transaction.put(TABLE, path, "");
+    store.write(transaction);
+    tracing::warn!(
+        target: "agent",
+        "Adopted {keys} cluster keys, with their deletions and the bans, from {path}. They will spread to all members"
+    );
+}
+
+fn open(path: &Path) -> Result<Store, String> {
+    let file = with_suffix(path, STORE_SUFFIX);
+    if !file.is_file() {
+        return Err(format!("there is no file '{}'", file.display()));
+    }
+    let store = Store::open(path).map_err(|error| error.to_string())?;
+    store.ok_or_else(|| "it is not a regular file".to_owned())
+}
+
+/// Keeps the later write to each key, as when two clusters merge. Returns the number of foreign values.
+fn merge_cluster_keys(store: &Store, foreign: &Store, transaction: &mut Transaction) -> usize {
+    let theirs = foreign.load(CLUSTER_KEYS);
+    let own = store.load(CLUSTER_KEYS);
+    let entries: Vec<u8> = own
+        .values()
+        .chain(theirs.values())
+        .flatten()
+        .copied()
+        .collect();
+    let merged = ClusterState::from_entries(&entries);
+    let mut values = 0;
+    for key in theirs.keys().filter_map(|key| str::from_utf8(key).ok()) {
+        if let Some(entry) = merged.entry(key) {
+            transaction.put(CLUSTER_KEYS, key, entry);
+            values += usize::from(merged.get(key).is_some());
+        }
+    }
+    values
+}
+
+fn add_missing(table: &'static str, store: &Store, foreign: &Store, transaction: &mut Transaction) {
+    let own = store.load(table);
+    for (key, value) in foreign.load(table) {
+        if !own.contains_key(&key) {
+            transaction.put(table, key, value);
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Makes the stored files this agent's own before its node starts. They may come from a machine image.
+//!
+//! - `identity`: what a store records about its cluster, and whether that is another one
+//! - `node`: the files of another node of the same cluster
+//! - `adoption`: taking over another cluster's keys and bans on purpose
+
+mod adoption;
+mod identity;
+mod node;
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serf_core::Event;
+use serf_tokio::files::{Store, Transaction};
+
+use super::source::{Loaded, read_keyring};
+use crate::agent::Agent;
+use identity::Identity;
+
+/// Has the owner's name under [`NAME`], and its cluster's [`Identity`].
+const TABLE: &str = "owner";
+const NAME: &str = "name";
+
+/// The tables that outlast a change of the cluster. They only make the agent refuse things.
+const KEPT: [&str; 3] = ["signatures", "imported", adoption::TABLE];
+
+const STORE_SUFFIX: &str = ".store";
+
+/// Marks the store as that of this node and its cluster. What another one has stored is set aside first.
+pub(super) fn claim(store: &Store, loaded: &mut Loaded) -> Result<(), String> {
+    let snapshot = loaded.settings.snapshot.clone();
+    let files = Files {
+        store,
+        snapshot: snapshot.filter(|it| it.is_file() || !it.exists()),
+    };
+    let keyring = read_keyring(&loaded.settings)?;
+    let mut current = Identity::of(&loaded.settings, loaded.label(), keyring.as_ref());
+    let settings = &mut loaded.settings;
+    let owner = name_of(store);
+    let is_renamed = owner.as_ref().is_some_and(|it| *it != settings.node_name);
+    // Earlier releases recorded no cluster, so their stores count as this one's.
+    let stored = Identity::load(store);
+    let differences = stored
+        .as_ref()
+        .and_then(|stored| stored.other_cluster(&current, is_renamed, &files.read_snapshot()));
+    let mut transaction = Transaction::new();
+    if let Some(differences) = differences {
+        leave_behind(&files, &differences, &mut transaction)?;
+    } else {
+        node::take_over(&files, owner.as_deref(), settings, &mut transaction)?;
+        current.keep_seeds(stored);
+    }
+    transaction.put(TABLE, NAME, settings.node_name.as_str());
+    current.save(&mut transaction);
+    store.write(transaction);
+    if let Some(path) = loaded.adopted() {
+        adoption::adopt(store, path, &loaded.settings.node_name);
+    }
+    Ok(())
+}
+
+/// Keeps the stored identity up to date while the keys are rotated, until the node stops.
+pub(super) async fn follow_keys(agent: Arc<Agent>) {
+    let Some(store) = &agent.store else {
+        return;
+    };
+    let mut events = agent.handle.events();
+    while let Ok(Some(keyring)) = agent.handle.keyring().await {
+        let mut transaction = Transaction::new();
+        identity::save_keys(&identity::fingerprints(&keyring), &mut transaction);
+        drop(keyring);
+        store.write(transaction);
+        // A lost event may have been such a change.
+        while matches!(events.next().await, Some(Ok(event)) if !matches!(event, Event::KeyringChanged))
+        {
+        }
+    }
+}
+
+/// Sets the files of another cluster aside, and empties them.
+fn leave_behind(
+    files: &Files<'_>,
+    differences: &str,
+    transaction: &mut Transaction,
+) -> Result<(), String> {
+    let copy = files.unused_name();
+    let path = files.store.path().display();
+    files.set_aside(&copy).map_err(|error| {
+        format!("cannot set aside '{path}', which belongs to another cluster: {error}")
+    })?;
+    let copy = copy.display();
+    tracing::warn!(
+        target: "agent",
+        "The store '{path}' belongs to another cluster: {differences}. The agent starts without its \
+         members, keys, bans and events, which are kept aside in {copy}{STORE_SUFFIX}. To adopt the keys and \
+         bans for this cluster, restart the agent with -set adopt_snapshot={copy}"
+    );
+    for table in files.store.tables() {
+        if !KEPT.contains(&table.as_str()) {
+            // A transaction takes only static names. This happens once in the life of a process.
+            let table: &str = table.leak();
+            for key in files.store.load(table).into_keys() {
+                transaction.delete(table, key);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn name_of(store: &Store) -> Option<String> {
+    let name = store.load(TABLE).remove(NAME.as_bytes())?;
+    Some(String::from_utf8_lossy(&name).into_owned())
+}
+
+/// The store, and the snapshot if it is beside one.
+struct Files<'a> {
+    store: &'a Store,
+    snapshot: Option<PathBuf>,
+}
+
+impl Files<'_> {
+    /// The node reports a snapshot that cannot be read.
+    fn read_snapshot(&self) -> Vec<u8> {
+        let bytes = self.snapshot.as_ref().and_then(|path| fs::read(path).ok());
+        bytes.unwrap_or_default()
+    }
+
+    /// Returns a name for copies that replaces no earlier ones.
+    fn unused_name(&self) -> PathBuf {
+        let base = self.store.path().with_extension("");
+        let mut names = (1_u64..).map(|number| with_suffix(&base, &format!(".foreign-{number}")));
+        let unused = names.find(|name| !with_suffix(name, STORE_SUFFIX).exists());
+        unused.expect("there are fewer files than numbers")
+    }
+
+    /// Copies both files, and then empties the snapshot. After an error, both are unchanged.
+    fn set_aside(&self, copy: &Path) -> io::Result<()> {
+        if self.store.path().exists() {
+            copy_durably(self.store.path(), &with_suffix(copy, STORE_SUFFIX))?;
+        }
+        if let Some(snapshot) = self.snapshot.as_ref().filter(|it| it.exists()) {
+            copy_durably(snapshot, copy)?;
+            File::create(snapshot)?.sync_all()?;
+        }
+        Ok(())
+    }
+}
+
+fn copy_durably(from: &Path, to: &Path) -> io::Result<()> {
+    let copied = fs::copy(from, to).and_then(|_| File::open(to)?.sync_all());
+    // A part of a copy would take the space that the next attempt needs.
+    copied.inspect_err(|_| drop(fs::remove_file(to)))
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}

@@ -1,0 +1,60 @@
+//! `verify_backends`: which services a balancer connects to, and what it lists meanwhile.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::net::TcpListener;
+
+use serde_json::json;
+
+use crate::containers::start;
+use crate::support::{Agent, Scratch, Which, eventually, stdout};
+
+#[test]
+fn a_balancer_dials_only_what_it_uses_and_never_lists_a_backend_that_it_cannot_reach() {
+    let scratch = Scratch::new("backends");
+    let web = "-tag=svc:web=8080";
+    let unused = "-tag=svc:db=3306";
+    let exempt = r#"-set=services={"name": "mail", "port": 2525, "verify": false}"#;
+    let near = start("near", &[web, unused, exempt]);
+    let join = format!("-join={}", near.ip);
+    let far = start("far", &[web, &join]);
+    let [_web, unused, exempt] =
+        [8080, 3306, 2525].map(|port| TcpListener::bind((near.ip, port)).unwrap());
+
+    let source =
+        "{% for s in services.web + services.mail %}{{ s.name }}@{{ s.node }} {% endfor %}";
+    let (out, history) = (scratch.path("out"), scratch.path("history"));
+    let template = json!({
+        "source": scratch.write("source", source), "destination": out, "wait": "1ms",
+        "command": format!("cat {out} >> {history}"),
+    });
+    let template = format!("-set=templates={template}");
+    let balancer = || start("lb", &[&join, "-set=verify_backends=true", &template]);
+    let change = |agent: &Agent, flag| {
+        let output = agent.run(Which::Ours, "service", &[flag, "-wait"]);
+        assert!(stdout(&output).contains("Applied by 3"), "{output:?}");
+    };
+    let lb = balancer();
+    lb.process.wait_for("Template: wrote");
+    change(&far, "-out-all");
+    change(&far, "-in-all");
+    lb.run(Which::Ours, "leave", &[]);
+    drop(lb);
+    fs::remove_file(&out).unwrap();
+    let lb = balancer();
+    lb.process.wait_for("Template: wrote");
+    assert_eq!(
+        fs::read_to_string(&history).unwrap(),
+        "web@near mail@near ".repeat(2)
+    );
+
+    let _far = TcpListener::bind((far.ip, 8080)).unwrap();
+    eventually("the backend is listed", || {
+        let text = fs::read_to_string(&out).unwrap();
+        text.contains("web@far").then_some(()).ok_or(text)
+    });
+    for listener in [unused, exempt] {
+        listener.set_nonblocking(true).unwrap();
+        assert_eq!(listener.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
+    }
+}

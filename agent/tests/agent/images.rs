@@ -1,0 +1,107 @@
+//! Stored files that come from a machine image, and those that only look as if they did.
+
+use std::fs;
+
+use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, stdout};
+
+const STAGING: &str = "-encrypt=AAAAAAAAAAAAAAAAAAAAAA==";
+const PRODUCTION: &str = "-encrypt=BBBBBBBBBBBBBBBBBBBBBA==";
+
+fn say(agent: &Agent, line: &str) -> String {
+    let words: Vec<_> = line.split(' ').collect();
+    stdout(&agent.run(Which::Ours, words[0], &words[1..]))
+        .trim()
+        .to_owned()
+}
+
+fn stop(mut agent: Agent) {
+    agent.process.signal("TERM");
+    agent.process.exit_code();
+}
+
+/// Leaves a snapshot with a cluster key and a ban, and returns the flag for it.
+fn image(scratch: &Scratch, args: &[&str]) -> String {
+    let snapshot = format!("-snapshot={}", scratch.path("s"));
+    let builder = Agent::start(
+        Which::Ours,
+        "builder",
+        &[&[snapshot.as_str()], args].concat(),
+    );
+    say(&builder, "state -set db=staging");
+    say(&builder, "ban db1");
+    stop(builder);
+    snapshot
+}
+
+#[test]
+fn what_another_cluster_has_stored_stays_aside_until_it_is_adopted() {
+    let scratch = Scratch::new("image");
+    let snapshot = image(&scratch, &[STAGING]);
+    let seed = Agent::start(Which::Ours, "seed", &[PRODUCTION]);
+    say(&seed, "state -set feature=on");
+    let join = format!("-join={}", seed.ip);
+    let ip = fresh_ip();
+    let boot = |more: &[&str]| {
+        let args = [&[PRODUCTION, &snapshot, &join], more].concat();
+        Agent::start_at(Which::Ours, ip, "web2", &args)
+    };
+    let expect = |agent: &Agent, line, expected: &str| {
+        eventually(line, || {
+            let text = say(agent, line);
+            text.contains(expected).then_some(()).ok_or(text)
+        });
+    };
+
+    let clone = boot(&[]);
+    let warning = clone.process.wait_for("belongs to another cluster");
+    expect(&clone, "state -get feature", "on");
+    assert!(!say(&clone, "state -cluster").contains("staging"));
+    assert!(!say(&clone, "ban -list").contains("db1"));
+    stop(clone);
+
+    let advice = format!("-set={}", warning.rsplit_once("-set ").unwrap().1.trim());
+    let clone = boot(&[&advice]);
+    expect(&seed, "state -get db", "staging");
+    expect(&seed, "ban -list", "db1");
+    assert_eq!(say(&clone, "state -get feature"), "on");
+    stop(clone);
+    boot(&[&advice]).process.wait_for("has been adopted before");
+}
+
+#[test]
+fn a_new_key_or_a_new_name_alone_is_the_same_cluster_and_a_new_label_is_not() {
+    let scratch = Scratch::new("image");
+    let snapshot = image(&scratch, &[STAGING]);
+    for (name, label, value) in [
+        ("builder", "-label=", "staging"),
+        ("renamed", "-label=", "staging"),
+        ("renamed", "-label=prod", ""),
+    ] {
+        let agent = Agent::start(Which::Ours, name, &[&snapshot, PRODUCTION, label]);
+        assert_eq!(say(&agent, "state -get db"), value, "{name} {label}");
+        stop(agent);
+    }
+    assert!(fs::exists(scratch.path("s.foreign-1.store")).unwrap());
+}
+
+#[test]
+fn a_rotation_and_a_later_new_name_are_the_same_cluster() {
+    let scratch = Scratch::new("image");
+    let (old, new) = (&STAGING[9..], &PRODUCTION[9..]);
+    let keyring = format!(
+        "-keyring-file={}",
+        scratch.write("keys", &format!("[\"{old}\"]"))
+    );
+    let snapshot = image(&scratch, &[&keyring]);
+    let agent = Agent::start(Which::Ours, "builder", &[&snapshot, &keyring]);
+    for step in [
+        format!("-install {new}"),
+        format!("-use {new}"),
+        format!("-remove {old}"),
+    ] {
+        say(&agent, &format!("keys {step}"));
+    }
+    stop(agent);
+    let agent = Agent::start(Which::Ours, "renamed", &[&snapshot, &keyring]);
+    assert_eq!(say(&agent, "state -get db"), "staging");
+}
