@@ -43,13 +43,18 @@ impl Options {
         let measurements = Measurements::of(&results.numbers);
         results.baseline = gate.judge(&measurements);
         // A budget abandons the slowest runs, so the rest are no fair sample.
-        if gate.saves_baseline() && results.seeds.len() < results.wanted {
+        let uses_baseline = gate.saves_baseline() || gate.has_baseline();
+        if uses_baseline && results.seeds.len() < results.wanted {
             let gap = format!(
                 "a baseline needs all {} seeds, but {} ran",
                 results.wanted,
                 results.seeds.len()
             );
             results.gaps.push(gap);
+        }
+        if results.wanted == 0 {
+            let gap = "there is no seed to run: use more seeds, or fewer shards";
+            results.gaps.push(gap.to_owned());
         }
         let is_complete = results.gaps.is_empty();
         let is_tolerable = results.baseline.as_ref().is_none_or(Comparison::passed);

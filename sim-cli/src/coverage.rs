@@ -35,6 +35,8 @@ pub(crate) struct Coverage {
     faults_never_exercised: Vec<String>,
     /// The core's counters that no node raised. Only runs with `audit` record them.
     marks_never_reached: Vec<String>,
+    /// By kind of obligation: the share that each excuse has released, from 0 to 1.
+    excused: BTreeMap<String, BTreeMap<String, f64>>,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -68,6 +70,7 @@ impl Coverage {
             operations: operations.filter(|(_, it)| it.total > 0).collect(),
             features_never_exercised: never(checks.get(Report::FEATURES)?),
             marks_never_reached: checks.get(Report::MARKS).map(never).unwrap_or_default(),
+            excused: checks.get(Report::EXCUSES).map(shares).unwrap_or_default(),
             faults_never_exercised: all_faults
                 .iter()
                 .filter(|(name, _)| !faults.contains_key(*name))
@@ -99,5 +102,27 @@ impl Coverage {
                 self.marks_never_reached.join(", ")
             );
         }
+        if !self.excused.is_empty() {
+            outln!("\nobligations that were excused:");
+        }
+        for (kind, excuses) in &self.excused {
+            for (excuse, share) in excuses {
+                outln!("  {:>5.1} % of {kind}: {excuse}", share * 100.0);
+            }
+        }
     }
+}
+
+/// Turns the counts of [`Report::EXCUSES`] into shares.
+fn shares(counts: &BTreeMap<String, u64>) -> BTreeMap<String, BTreeMap<String, f64>> {
+    let mut shares = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for (name, &count) in counts {
+        if let Some((kind, excuse)) = name.split_once(": ")
+            && let Some(&total) = counts.get(kind)
+        {
+            let of_kind = shares.entry(kind.to_owned()).or_default();
+            of_kind.insert(excuse.to_owned(), count as f64 / total as f64);
+        }
+    }
+    shares
 }

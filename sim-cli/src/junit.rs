@@ -44,7 +44,7 @@ fn xml(suite: &str, cases: &[Case]) -> String {
     let mut out = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
          <testsuites time=\"{time:.3}\">\n\
-         <testsuite name=\"{suite}\" time=\"{time:.3}\" tests=\"{}\" failures=\"{}\">\n",
+         <testsuite name=\"{suite}\" time=\"{time:.3}\" tests=\"{}\" failures=\"{}\" errors=\"0\">\n",
         cases.len(),
         cases.iter().filter(|it| !it.passed()).count()
     );
@@ -67,8 +67,10 @@ fn xml(suite: &str, cases: &[Case]) -> String {
 }
 
 fn escaped(text: &str) -> String {
-    // XML cannot represent the other control characters.
-    serf_sim_report::html::escaped(text).replace(|c: char| c.is_control() && c != '\n', "?")
+    // XML cannot represent the other control characters, or these two non-characters.
+    serf_sim_report::html::escaped(text)
+        .replace(|c: char| c.is_control() && c != '\n', "?")
+        .replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
 }
 
 #[cfg(test)]
@@ -78,5 +80,15 @@ mod tests {
     #[test]
     fn xml_metacharacters_are_escaped() {
         assert_eq!(escaped("a<b & \"c\"\u{7}"), "a&lt;b &amp; &quot;c&quot;?");
+        assert_eq!(escaped("a\u{fffe}\u{ffff}"), "a\u{fffd}\u{fffd}");
+    }
+
+    #[test]
+    fn a_suite_has_the_attributes_that_jenkins_requires() {
+        let xml = super::xml("suite", &[]);
+        assert!(
+            xml.contains(r#"tests="0" failures="0" errors="0">"#),
+            "{xml}"
+        );
     }
 }

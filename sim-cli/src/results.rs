@@ -181,6 +181,12 @@ impl Results {
         for (expected, count) in kinds {
             outln!("  {count} times: {}", heading(expected));
         }
+        let verdicts = self.checks.get(Report::VERDICTS).into_iter().flatten();
+        for (what, seeds) in
+            verdicts.filter(|(what, _)| what.ends_with(" violated") || what.ends_with(" undecided"))
+        {
+            outln!("  {what} in {seeds} seeds");
+        }
         if self.unlisted_failures > 0 {
             outln!("  {} later failures are not listed", self.unlisted_failures);
         }

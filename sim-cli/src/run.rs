@@ -226,13 +226,13 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
         let speed = report.simulated * report.nodes as f64 / took.max(1e-9);
         errln!("{speed:.0} node-seconds per second of real time\n");
     }
-    if report.held() {
+    if !report.stopped {
         outln!("requirements and results:");
         let required = scenario.required(report).into_iter();
         let required = required.map(|it| format!("  {}: {}\n", heading(&it.what), it.found));
         outln!("{}", required.collect::<String>());
         let missed = scenario.missed(report);
-        if !missed.is_empty() {
+        if report.held() && !missed.is_empty() {
             outln!("these faults did not happen: {}\n", missed.join("; "));
         }
     }

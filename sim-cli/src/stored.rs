@@ -17,7 +17,7 @@ use crate::{BadInput, Verdict};
 pub(crate) struct Run<'a> {
     format: u64,
     verdict: &'static str,
-    /// Each requirement with its result. Empty if the run failed.
+    /// Each requirement with its result. Empty if the run was interrupted.
     required: BTreeMap<String, String>,
     /// Why the run was longer than `lasts`, if a fault made it so.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,9 +38,9 @@ impl<'a> Run<'a> {
         sides: &'a [Side],
         resources: Option<Resources>,
     ) -> Self {
-        let required = match report.held() {
-            true => trial.required(report),
-            false => Vec::new(),
+        let required = match report.stopped {
+            true => Vec::new(),
+            false => trial.required(report),
         };
         let pair = |it: Required| (it.what, it.found);
         Self {

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde::Serialize;
 use serf_sim::scenario::TAIL;
-use serf_sim_report::table::{TOO_FEW, heading, is_named, optional, rank, table};
+use serf_sim_report::table::{PASSED, TOO_FEW, heading, is_named, optional, rank, table};
 use serf_sim_report::{Variation, variations};
 
 use crate::arguments::{jobs, seeds, values};
@@ -204,7 +204,7 @@ fn print(args: &Args, points: &[Point], names: &[String]) {
         let passed = format!("{} of {seeds}", seeds - point.failed);
         point.values.iter().cloned().chain([passed]).collect()
     });
-    out!("{}", table(keys().chain(["passed"]), rows));
+    outln!("{}{PASSED}", table(keys().chain(["passed"]), rows));
     let (differ, alike) = differing(points, names);
     for name in differ {
         let heads = keys()

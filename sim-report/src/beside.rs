@@ -3,7 +3,7 @@
 use serf_sim::scenario::model::Model;
 use serf_sim::scenario::{Report, Trial};
 
-use crate::table::{heading, optional, rank, table};
+use crate::table::{PASSED, heading, optional, rank, table};
 
 /// The run with the overrides of `--beside`.
 pub struct Beside {
@@ -20,7 +20,7 @@ pub struct Beside {
 /// Returns what a reader has to know about the settings of a run, and of the one beside it.
 pub fn caveats(main: &Model, report: &Report, beside: Option<&Beside>) -> Vec<String> {
     let other = beside.map(|beside| beside.scenario.model());
-    let mut all = Vec::new();
+    let mut all = Vec::from_iter(beside.map(|_| PASSED.to_owned()));
     for (model, run) in [
         (Some(main), "this run"),
         (other.as_ref(), "the run beside it"),

@@ -65,7 +65,7 @@ pub fn is_named(key: &str, words: &str) -> bool {
 }
 
 /// The statistics that count what users suffer, the gravest first.
-pub const HARMS: [&str; 9] = [
+pub const HARMS: [&str; 15] = [
     "running nodes taken for failed",
     "false failures",
     "running nodes forgotten",
@@ -74,6 +74,12 @@ pub const HARMS: [&str; 9] = [
     "events that did not reach everybody",
     "events that they said they missed",
     "events refused",
+    "responses that did not arrive",
+    "queries refused",
+    "writes that did not reach everybody",
+    "writes refused",
+    "messages that were not acknowledged",
+    "messages refused",
     "seconds in which views were wrong again",
 ];
 
@@ -87,6 +93,9 @@ pub fn rank(key: &str) -> usize {
     let harm = HARMS.iter().position(|it| *it == key);
     harm.unwrap_or(HARMS.len())
 }
+
+/// Explains "passed" in a table of runs.
+pub const PASSED: &str = "A run has passed if it met the scenario's expectations and the checks. No other figure is judged.";
 
 /// Explains the dash in a table of percentiles.
 pub const TOO_FEW: &str = "A dash marks a percentile for which there are too few samples.";

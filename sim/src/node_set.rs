@@ -23,14 +23,6 @@ impl NodeSet {
         }
     }
 
-    /// Removes the nodes that are not in `other`.
-    pub(crate) fn intersect(&mut self, other: &Self) {
-        self.0.truncate(other.0.len());
-        for (word, mask) in self.0.iter_mut().zip(&other.0) {
-            *word &= mask;
-        }
-    }
-
     pub(crate) fn iter(&self) -> impl Iterator<Item = usize> + '_ {
         let words = self.0.iter().enumerate().filter(|(_, word)| **word != 0);
         words.flat_map(|(nth, word)| {

@@ -176,7 +176,7 @@ impl Cx {
 
     /// Expects a lag for at least this many probe intervals. Plain SWIM expects none.
     fn assume_lag(&mut self, delay: Duration, probes: u32) {
-        if self.params.lifeguard.suspicion {
+        if self.params.lifeguard.suspicion && !self.ignores_lag {
             let until = self.now + self.params.probe_interval * probes;
             self.expected_lag = Allowance {
                 until: until.max(self.expected_lag.until),
@@ -234,7 +234,7 @@ impl Cx {
     #[inline]
     pub(crate) fn on_round_trip(&mut self, peer: SocketAddr, round_trip: Duration) {
         let interval = self.params.probe_interval;
-        if round_trip > self.params.probe_timeout {
+        if round_trip > self.params.probe_timeout && !self.ignores_lag {
             let waited = round_trip.min(interval * MAX_LAG_PROBES / 2);
             self.lag.on_late_ack(peer, waited, self.now, interval);
             self.expected_lag.prolong(self.expected_lag_limit, self.now);

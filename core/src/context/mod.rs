@@ -78,6 +78,8 @@ pub(crate) struct Cx {
     pub(crate) release: Option<crate::member::release::Release>,
     /// Whether this node stands for version 0.1.2 in a simulation.
     pub(crate) predates_batches: bool,
+    /// Whether this node stands for HashiCorp's agent in a simulation, whose timeouts allow for no lag.
+    pub(crate) ignores_lag: bool,
     /// The last reading of the wall clock, and when it was taken.
     pub(crate) wall: Option<(Duration, Instant)>,
 }
@@ -115,6 +117,7 @@ impl Cx {
             run_id: None,
             release: None,
             predates_batches: false,
+            ignores_lag: false,
             wall: None,
             params,
         }

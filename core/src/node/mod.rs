@@ -296,6 +296,16 @@ impl Node {
         self
     }
 
+    /// Makes a new node keep its timeouts however late its acks are, as HashiCorp's agent does.
+    ///
+    /// Intended for the simulator's model of that agent; journals do not record it.
+    #[cfg(feature = "internal")]
+    #[must_use]
+    pub fn without_lag(mut self) -> Self {
+        self.cx.ignores_lag = true;
+        self
+    }
+
     /// Changes the metadata of a node that has not announced itself yet.
     fn edit_metadata(&mut self, edit: impl FnOnce(&mut Vec<u8>)) {
         let own = &self.own_record().profile;

@@ -34,7 +34,12 @@ Times are simulated seconds. Work counts at the nodes to which its sender has a 
   acked    direct messages that are acknowledged
   healed   from the end of the fault until all views agree
   late     running members that are marked as failed after the fault, per node
+  verdict  passed: no check failed, every event and write arrived, and so did over half of the responses and
+           acknowledgements. Only a baseline judges the other figures. A collapse with --beside fails only its row
 ";
+
+/// A run in which no more than this share of the responses or acknowledgements arrive has collapsed.
+const LEAST_SHARE: f64 = 0.5;
 
 struct Job<'a> {
     case: &'a str,
@@ -86,6 +91,12 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
     for (row, report) in results.into_iter().flatten() {
         let case = format!("{}, {} nodes", row.label(), row.nodes);
         findings.check(&case, &report);
+        if let Some(collapse) = row.collapse().filter(|_| row.beside.is_none()) {
+            findings.fail(
+                format!("{case}, seed {}", row.seed),
+                format!("has collapsed: {collapse}"),
+            );
+        }
         row.record(&case, &mut findings);
         rows.push(row);
     }
@@ -141,7 +152,7 @@ impl<'a> Row<'a> {
         };
         let all = of_first(report.nodes, when);
         let minority = of_first(job.minority, when);
-        Self {
+        let mut row = Self {
             case: job.case,
             beside: job.beside.clone(),
             nodes: report.nodes,
@@ -161,8 +172,24 @@ impl<'a> Row<'a> {
             bytes_per_node_per_second: report.bytes_per_node_per_second,
             healed_after: report.converged_after,
             late: of_first(report.nodes, Period::After).failures,
-            verdict: Verdict::of(report.failure.is_none()).label(),
-        }
+            verdict: "",
+        };
+        row.verdict = Verdict::of(report.failure.is_none() && row.collapse().is_none()).label();
+        row
+    }
+
+    /// Describes the work that did not arrive although it had a path, if that fails the run.
+    fn collapse(&self) -> Option<&'static str> {
+        let is_never = |time: Option<f64>| time.is_some_and(f64::is_infinite);
+        let is_few = |share: Option<f64>| share.is_some_and(|share| share <= LEAST_SHARE);
+        let all = [
+            (is_never(self.event_max), "an event never arrived"),
+            (is_never(self.write_max), "a write never arrived"),
+            (is_few(self.replied), "most responses did not arrive"),
+            (is_few(self.acked), "most messages were not acknowledged"),
+        ];
+        all.into_iter()
+            .find_map(|(holds, what)| holds.then_some(what))
     }
 
     fn label(&self) -> String {

@@ -279,7 +279,12 @@ impl Row {
         }
         let bytes = self.bytes_per_event_and_node;
         findings.measure(format!("bytes per event and node: {case}"), Some(bytes));
-        for (what, count) in [("lost", self.lost), ("refused", self.refused)] {
+        for (what, count) in [
+            ("lost", self.lost),
+            ("refused", self.refused),
+            ("reordered", self.out_of_order),
+            ("delivered twice", self.duplicates),
+        ] {
             findings.measure(format!("events {what}: {case}"), Some(count as f64));
         }
     }

@@ -113,8 +113,8 @@ impl Entry {
 }
 
 impl Baseline {
-    /// Returns `true` if a sweep has repeated the very runs of the baseline. Statistics that vary
-    /// between seeds do not all have the same mean and spread by chance.
+    /// Returns `true` if a sweep has repeated the very runs of the baseline. Other runs do not have the
+    /// same mean and spread in every statistic by chance.
     pub(super) fn is_repeated_by(&self, now: &Measurements) -> bool {
         // JSON does not keep the last digit.
         let is_equal = |one: f64, other: f64| (one - other).abs() <= 1e-12 * one.abs();
@@ -127,11 +127,7 @@ impl Baseline {
                     && is_equal(before.deviation, now.deviation)
             })
         };
-        let varies = self
-            .statistics
-            .values()
-            .any(|entry| entry.deviation > Some(0.0));
-        varies && self.statistics.iter().all(is_same)
+        self.statistics.iter().all(is_same)
     }
 
     pub(super) fn of(scenario: Option<&Subject>, measurements: &Measurements) -> Self {

@@ -107,18 +107,28 @@ impl Decision {
             let all = (now.values.len() + now.missing) as f64 / now.values.len() as f64;
             *needed = ((*needed as f64 * all / 10.0).ceil() * 10.0) as u64;
         }
+        let (seeds, seeds_before) = (
+            now.values.len() + now.missing,
+            before.seeds + before.missing,
+        );
+        // No result of so few seeds would be clearly worse, so a pass would mean nothing.
+        let is_powerless = seeds.min(seeds_before) < MIN_SEEDS;
         let tail = || longer_tail(before, now, rule).filter(|_| decision.verdict != Finding::Worse);
         if let Some(reason) = more_missing(before, now).or_else(tail) {
             decision.verdict = Finding::Worse;
             decision.reason = Some(reason);
+        } else if decision.verdict == Finding::Unclear && is_powerless && !rule.strict {
+            decision.verdict = Finding::Undecided;
+            decision.seeds_needed = Some(MIN_SEEDS);
+            decision.reason = Some(format!(
+                "{seeds} seeds and {seeds_before} in the baseline are too few to show a regression; both need {MIN_SEEDS}"
+            ));
         } else if decision.verdict == Finding::Unclear && rule.strict {
             decision.verdict = Finding::Undecided;
             decision.reason = Some(match decision.seeds_needed {
                 Some(needed) => format!(
-                    "{} seeds and {} in the baseline are too few for a tolerance of {}; both need \
-                     about {needed}",
-                    now.values.len() + now.missing,
-                    before.seeds + before.missing,
+                    "{seeds} seeds and {seeds_before} in the baseline are too few for a tolerance of {}; \
+                     both need about {needed}",
                     percent(rule.tolerance)
                 ),
                 None if sample.is_none() => "no seed has measured it".to_owned(),

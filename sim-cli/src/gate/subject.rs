@@ -34,7 +34,10 @@ impl Subject {
 
     /// Describes generated scenarios by their options and their overrides.
     pub(crate) fn generated(name: &str, options: &str, set: &[(String, String)]) -> Self {
-        let is_fixed = |key: &str| !VARIABLE.contains(&key.split('.').next().unwrap_or(key));
+        // That expectation selects other random scenarios.
+        let is_fixed = |key: &str| {
+            key == "expect.pairs" || !VARIABLE.contains(&key.split('.').next().unwrap_or(key))
+        };
         let fixed = set.iter().filter(|(key, _)| is_fixed(key));
         let fixed = String::from_iter(fixed.map(|(key, value)| format!(" --set {key}={value}")));
         Self {

@@ -64,13 +64,16 @@ fn with_the_advised_seeds_both_error_rates_hold_at_any_scale() {
 }
 
 #[test]
-fn too_few_seeds_pass_only_without_a_tolerance() {
+fn too_few_seeds_pass_only_if_they_repeat_the_baseline() {
     for seeds in [1, 2, 19] {
         let same = sweep((0..seeds).map(|_| Some(1.0)));
-        let strict = compare(&same, &same, "--tolerance 10%");
-        assert_eq!(strict.verdict, Finding::Undecided);
-        assert_eq!(strict.seeds_needed, Some(20));
-        assert_eq!(compare(&same, &same, "").verdict, Finding::Unclear);
+        let other = sweep((0..seeds).map(|_| Some(1.01)));
+        for tolerance in ["", "--tolerance 10%"] {
+            let comparison = compare(&same, &other, tolerance);
+            assert_eq!(comparison.verdict, Finding::Undecided);
+            assert_eq!(comparison.seeds_needed, Some(20));
+            assert!(compare(&same, &same, tolerance).passed());
+        }
     }
     let nothing = Measurements::default();
     assert!(!compare(&nothing, &nothing, "--tolerance 10%").passed());

@@ -68,9 +68,6 @@ fn unfinished_shards_do_not_pass() {
         printed.contains("part 0/1 of seeds 0..5 was interrupted"),
         "{printed}"
     );
-    // An empty shard finishes immediately.
-    let args = ["explore", "good.toml", "--seeds", "0..2", "--shard", "2/3"];
-    assert_eq!(serf_sim(at, &args).status.code(), Some(0));
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn explore_fails_a_slowdown_and_too_few_seeds_but_not_other_seeds() {
     assert!(project.read("out.xml").contains(named));
     project.judge("within", &format!("{slower} --tolerance converged=80%"));
 
-    project.judge("unclear", &explore("--seeds 0..5"));
+    project.judge("undecided", &explore("--seeds 0..5"));
     let few = project.judge("undecided", &explore("--seeds 0..5 --tolerance 10%"));
     assert!(few["seeds_needed"].as_u64() > Some(20), "{few}");
 }
@@ -193,20 +193,75 @@ fn compare_is_a_gate_with_a_tolerance() {
     project.judge("undecided", compare);
 }
 
+/// Each benchmark at a small size, and the setting that sabotages it. `lifeguard` takes none.
+const BENCHMARKS: [(&str, &str, &str); 9] = [
+    ("convergence", "--nodes 4", "config.gossip_burst=0"),
+    ("detection", "--nodes 4", "config.probe_interval=3s"),
+    ("partition", "--nodes 4", "config.probe_interval=600ms"),
+    (
+        "load",
+        "--nodes 4 --rates 5 --duration 1s --no-gossip",
+        "config.gossip_burst=0",
+    ),
+    ("repair", "--nodes 4", "config.probe_interval=4s"),
+    (
+        "membership",
+        "--nodes 4 --cases one-power-off",
+        "config.probe_interval=3s",
+    ),
+    (
+        "faults",
+        "--nodes 10 --shapes calm",
+        "config.gossip_burst=0",
+    ),
+    (
+        "healing",
+        "--nodes 4 --items 5 --backlogs events --bandwidths 1000",
+        "config.probe_interval=4s",
+    ),
+    (
+        "lifeguard",
+        "--nodes 4 --concurrent 1 --stops 9s --runs 9s",
+        "",
+    ),
+];
+
+/// The commands that can compare with a baseline. A test of this file sabotages each.
+const GATES: [&str; 4] = ["explore", "merge", "compare", "bench"];
+
 #[test]
-fn each_benchmark_is_a_gate_with_a_baseline() {
+fn every_benchmark_and_gate_has_a_sabotaged_run() {
     let project = Project::new();
-    for bench in [
-        "convergence",
-        "detection",
-        "partition",
-        "load --rates 5 --duration 1s --no-gossip",
-        "repair",
-        "membership --cases one-power-off",
-        "lifeguard --concurrent 1 --stops 9s --runs 9s",
-    ] {
-        let bench = format!("bench {bench} --nodes 4 --seeds 20");
+    let complaint = project.expect(2, "bench unknown");
+    let (_, names) = complaint.split_once("possible values: ").expect(&complaint);
+    let mut names = Vec::from_iter(names.split_once(']').unwrap().0.split(", "));
+    names.retain(|name| BENCHMARKS.iter().all(|known| known.0 != *name));
+    assert_eq!(names, [""; 0], "add them to `BENCHMARKS`");
+
+    let help = text(&project.run("--help").stdout);
+    let commands = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+    let commands = commands.map_while(|line| line.split_whitespace().next());
+    let is_gate = |command: &&str| {
+        text(&project.run(&format!("{command} --help")).stdout).contains("--tolerance")
+    };
+    let mut gates = Vec::from_iter(commands.filter(is_gate));
+    gates.sort_by_key(|gate| GATES.iter().position(|known| known == gate));
+    assert_eq!(gates, GATES);
+}
+
+#[test]
+fn each_benchmark_fails_its_baseline_when_it_is_sabotaged() {
+    let project = Project::new();
+    for (name, size, sabotage) in BENCHMARKS {
+        let bench = format!("bench {name} {size} --seeds 20");
         project.expect(0, &format!("{bench} --save-baseline base.json"));
+        if !sabotage.is_empty() {
+            project.judge(
+                "worse",
+                &format!("{bench} --baseline base.json --set {sabotage}"),
+            );
+            continue;
+        }
         // As if the program had once been ten times as good.
         let mut baseline: Value = serde_json::from_str(&project.read("base.json")).unwrap();
         for entry in baseline["statistics"].as_object_mut().unwrap().values_mut() {
@@ -216,16 +271,63 @@ fn each_benchmark_is_a_gate_with_a_baseline() {
             }
         }
         write(project.0.path(), "better.json", &baseline.to_string());
-        project.judge(
-            "worse",
-            &format!("{bench} --baseline better.json --tolerance 10%"),
-        );
+        project.judge("worse", &format!("{bench} --baseline better.json"));
     }
     let bench = "bench detection --nodes 8 --seeds 200";
     project.expect(0, &format!("{bench} --save-baseline base.json"));
     let gated = format!("{bench} --baseline base.json --tolerance 20%");
     project.judge("within", &gated);
     project.judge("worse", &format!("{gated} --set config.probe_interval=2s"));
+}
+
+#[test]
+fn a_gate_that_could_not_have_failed_does_not_pass() {
+    let project = Project::new();
+    let bench = "bench load --nodes 4 --rates 5 --duration 1s --no-gossip";
+    project.expect(0, &format!("{bench} --save-baseline one.json"));
+    project.judge("within", &format!("{bench} --baseline one.json"));
+    project.judge(
+        "undecided",
+        &format!("{bench} --baseline one.json --set config.gossip_burst=0"),
+    );
+
+    project.expect(0, "explore s.toml --seeds 0..20 --save-baseline base.json");
+    let cut_short = "explore s.toml --seeds 0..100000000 --budget 300ms";
+    let errors = project.expect(1, &format!("{cut_short} --baseline base.json"));
+    assert!(errors.contains("a baseline needs all"), "{errors}");
+    let errors = project.expect(1, "explore s.toml --seeds 0..2 --shard 2/3");
+    assert!(errors.contains("there is no seed to run"), "{errors}");
+}
+
+#[test]
+fn lost_responses_fail_the_gate_without_a_fault_or_an_expectation() {
+    let project = Project::new();
+    let queries = "lasts = '35s'\ncluster = { nodes = 4, joined = true }\nwork = [{ every = '1s', query = {} }]";
+    write(project.0.path(), "s.toml", queries);
+    project.expect(0, "explore s.toml --seeds 0..20 --save-baseline base.json");
+    let mute = "--set config.query_response_size_limit=1";
+    let judged = project.judge(
+        "worse",
+        &format!("explore s.toml --seeds 0..20 --baseline base.json {mute}"),
+    );
+    assert_eq!(
+        judged["statistics"]["responses that did not arrive"]["verdict"],
+        "worse"
+    );
+}
+
+#[test]
+fn a_collapse_fails_the_benchmark_of_faults() {
+    let output = Project::new()
+        .run("bench faults --nodes 10 --shapes calm --set config.query_response_size_limit=1");
+    assert_eq!(output.status.code(), Some(1));
+    assert!(
+        text(&output.stdout)
+            .lines()
+            .nth(1)
+            .unwrap()
+            .ends_with("failed")
+    );
 }
 
 #[test]

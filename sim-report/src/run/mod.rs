@@ -148,9 +148,9 @@ impl<'a> Page<'a> {
             )
     }
 
-    /// Renders the requirements of a successful run.
+    /// Renders the requirements of a run, each with its verdict.
     fn required(&self) -> String {
-        if !self.report.held() {
+        if self.report.stopped {
             return String::new();
         }
         let required = self.scenario.required(self.report).into_iter();

@@ -27,7 +27,7 @@ pub(crate) struct Violation {
 #[derive(Debug)]
 pub(crate) enum Finding<'a> {
     Met,
-    Violated(&'a Violation),
+    Violated,
     /// The run ended before this obligation was decided.
     Open(&'a str),
     /// There was no obligation.
@@ -37,11 +37,28 @@ pub(crate) enum Finding<'a> {
 impl Account {
     pub(crate) fn finding(&self) -> Finding<'_> {
         match (&self.violation, &self.open) {
-            (Some(violation), _) => Finding::Violated(violation),
+            (Some(_), _) => Finding::Violated,
             (None, Some(open)) => Finding::Open(open),
             (None, None) if self.met == 0 => Finding::Untested,
             (None, None) => Finding::Met,
         }
+    }
+
+    /// Returns `true` if [`add_unmet`](Self::add_unmet) would keep the description of such an obligation.
+    pub(crate) fn would_keep(&self, due: Instant, now: Instant) -> bool {
+        if due > now {
+            self.open.is_none()
+        } else {
+            self.violation.as_ref().is_none_or(|first| due < first.at)
+        }
+    }
+
+    /// Adds the obligations of another account.
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.met += other.met;
+        self.open = self.open.take().or(other.open);
+        let both = self.violation.take().into_iter().chain(other.violation);
+        self.violation = both.min_by_key(|violation| violation.at);
     }
 
     /// Records an obligation that is not met yet: as violated if it was `due` by `now`, or else as open.
@@ -54,7 +71,7 @@ impl Account {
     ) {
         if due > now {
             self.open.get_or_insert(found);
-        } else if self.violation.as_ref().is_none_or(|first| due < first.at) {
+        } else if self.would_keep(due, now) {
             self.violation = Some(Violation {
                 at: due,
                 found,

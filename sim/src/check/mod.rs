@@ -9,6 +9,8 @@
 //! | converged | after the [`settling_time`] | also equal views, equal state, and no event unaccounted for |
 //! | steady | if, in addition, the links lose nothing | also prompt delivery, no repair and exact timeouts |
 //!
+//! Whatever releases a node from an obligation goes through `World::excuses`, which counts it.
+//!
 //! [`Admission`], [`Backpressure`], [`Calm`], [`ClockSkew`], [`ClusterKeys`], [`Commands`],
 //! [`Coordinates`], [`Freshness`], [`KeyValues`], [`Lifeguard`], [`MemberEvents`], [`Messages`],
 //! [`Metrics`], [`NameVotes`], [`QueryOutcomes`] and [`Suspicions`] are optional. All others are on by
@@ -38,6 +40,7 @@ pub(crate) use describe;
 mod account;
 mod lasting;
 mod liveness;
+mod obligations;
 mod phase;
 mod safety;
 pub(crate) mod standard;
@@ -55,6 +58,7 @@ pub use crate::world::{NetworkChange as NetworkDeed, Operation as Deed};
 pub(crate) use account::{Account, Finding, Violation};
 pub(crate) use lasting::{Arrivals, Graph, Journey, Settles, WorkKind};
 pub use liveness::*;
+pub(crate) use obligations::{Book, Books, Claim, History, Pairs, Standing, Stated, Terms};
 pub use phase::settling_time;
 pub(crate) use phase::{Phase, longest_suspicion};
 pub use safety::*;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serf_core::keyring::Keyring;
 use serf_core::{Instant, Params};
 
-use crate::world::World;
+use crate::world::{Excuse, World};
 
 /// What a world can be held to. Each phase includes the rules of the earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,6 +96,16 @@ impl World {
             Some(time) if self.settling_time().is_none_or(|it| time < it) => Phase::Converging,
             _ if self.network.is_lossless() && self.all_keyrings(Keyring::eq) => Phase::Steady,
             _ => Phase::Converged,
+        }
+    }
+
+    /// Returns why the rules of a steady world do not apply now.
+    pub(crate) fn unsteadiness(&self) -> Option<Excuse> {
+        match self.phase() {
+            Phase::Faults => Some(Excuse::Unhealed),
+            Phase::Converging => Some(Excuse::Converging),
+            Phase::Converged => Some(Excuse::Lossy),
+            Phase::Steady => None,
         }
     }
 

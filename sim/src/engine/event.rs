@@ -48,6 +48,8 @@ pub(crate) enum Planned {
     Begin { id: LastingId, op: Op },
     /// The end of such a fault. `op` undoes it, unless another of its kind is still active.
     End { id: LastingId, op: Op },
+    /// One of the above, for a fault that is too small to excuse anything.
+    Negligible(Box<Self>),
 }
 
 /// A command or fault, for [`World::apply`](crate::World::apply) or

@@ -9,7 +9,8 @@ use super::event::Op;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Lasting {
     last_id: u32,
-    active: Vec<(LastingId, Op)>,
+    /// Each with whether it is negligible.
+    active: Vec<(LastingId, Op, bool)>,
 }
 
 impl Lasting {
@@ -18,20 +19,29 @@ impl Lasting {
         LastingId(self.last_id)
     }
 
-    pub(crate) fn begin(&mut self, id: LastingId, op: Op) {
-        self.active.push((id, op));
+    /// Begins a fault. Returns whether it is still negligible, which it is not if it replaces a larger one.
+    pub(crate) fn begin(&mut self, id: LastingId, op: Op, is_negligible: bool) -> bool {
+        let is_larger =
+            |(_, other, is_negligible): &(_, Op, bool)| !is_negligible && kind(other) == kind(&op);
+        let is_negligible = is_negligible && !self.active.iter().any(is_larger);
+        self.active.push((id, op, is_negligible));
+        is_negligible
     }
 
     /// Ends a fault, and returns the operation to apply: the overlapping fault that it had
-    /// replaced, or `undo` if there is none.
-    pub(crate) fn end(&mut self, id: LastingId, undo: Op) -> Option<Op> {
-        let index = self.active.iter().position(|(other, _)| *other == id)?;
-        let ended = kind(&self.active.remove(index).1);
-        match self.active.iter().rposition(|(_, op)| kind(op) == ended) {
-            None => Some(undo),
+    /// replaced, or `undo` if there is none. The flag is `true` if both faults are negligible.
+    pub(crate) fn end(&mut self, id: LastingId, undo: Op) -> Option<(Op, bool)> {
+        let index = self.active.iter().position(|(other, ..)| *other == id)?;
+        let (_, ended, was_negligible) = self.active.remove(index);
+        let is_alike = |(_, op, _): &(_, Op, _)| kind(op) == kind(&ended);
+        match self.active.iter().rposition(is_alike) {
+            None => Some((undo, was_negligible)),
             // A later fault is in effect already.
             Some(latest) if latest >= index => None,
-            Some(latest) => Some(self.active[latest].1.clone()),
+            Some(latest) => {
+                let (_, op, is_negligible) = &self.active[latest];
+                Some((op.clone(), was_negligible && *is_negligible))
+            }
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use serf_core::keyring::Keyring;
 use serf_core::{
@@ -12,11 +13,12 @@ use super::Usage;
 use super::alarm::Alarm;
 use super::clock::Clock;
 use super::disk::Disk;
+use super::holds::Holds;
 use super::rejoin::Rejoin;
 use super::seeds::SeedList;
 use super::sockets::Held;
 use crate::engine::Engine;
-use crate::engine::event::Occurrence;
+use crate::engine::event::{Occurrence, Op};
 use crate::network::packet::{DEFAULT_RECEIVE_BUFFER, buffer_size};
 use crate::network::stream::{ConnectionId, Segment, Side, Streams};
 
@@ -38,6 +40,14 @@ pub enum State {
 pub(crate) struct Processing {
     pub(crate) per_input: u64,
     pub(crate) per_kilobyte: u64,
+}
+
+/// Which of the present faults of a host are negligible, so that it still counts as healthy.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Negligible {
+    pub(crate) pause: bool,
+    pub(crate) block: bool,
+    pub(crate) slowness: bool,
 }
 
 /// A machine and its node. The fields that every event touches come first in memory.
@@ -81,6 +91,12 @@ pub(crate) struct Host {
     pub(crate) keyring: Option<Keyring>,
     /// Whether the node stands for version 0.1.2, which has the tree but no batches.
     pub(crate) predates_batches: bool,
+    /// Whether the node stands for HashiCorp's agent.
+    pub(crate) models_hashicorp: bool,
+    pub(crate) negligible: Negligible,
+    pub(crate) holds: Holds,
+    /// The commands that wait for the end of a negligible pause.
+    pub(crate) commands: Vec<Op>,
     /// Whether the node has an admission rule.
     pub(crate) has_rule: bool,
     /// Whether admission rules refuse the node.
@@ -146,6 +162,10 @@ impl Host {
             apart: 0,
             keyring: None,
             predates_batches: false,
+            models_hashicorp: false,
+            negligible: Negligible::default(),
+            holds: Holds::default(),
+            commands: Vec::new(),
             has_rule: false,
             refused: false,
             wall_offset: 0,
@@ -198,13 +218,31 @@ impl Host {
         self.state == State::Running && !self.blocked
     }
 
-    /// Returns `true` if the node is running, neither leaving nor refused, and free of faults.
+    /// Returns `true` if the node is running, or will be in a negligible time.
+    pub(crate) fn is_awake(&self) -> bool {
+        self.state == State::Running || self.state == State::Paused && self.negligible.pause
+    }
+
+    /// Returns `true` if the node is reading, or will be in a negligible time.
+    pub(crate) fn is_responsive(&self) -> bool {
+        self.is_awake() && (!self.blocked || self.negligible.block)
+    }
+
+    /// Starts or ends a hold, after a fault of the host has begun or ended.
+    pub(crate) fn update_holds(&mut self, now: Instant) {
+        if self.is_up() && !self.is_reading() {
+            self.holds.hold(now, Instant::FAR_FUTURE);
+        } else {
+            self.holds.release(now);
+        }
+    }
+
+    /// Returns `true` if the node is running, neither leaving nor refused, and has only negligible faults.
     pub(crate) fn is_healthy(&self) -> bool {
-        self.state == State::Running
-            && !self.blocked
+        self.is_responsive()
             && !self.leaving
             && !self.refused
-            && !self.slowed
+            && (!self.slowed || self.negligible.slowness)
             && self.clock.error() <= Self::TOLERATED_PPM
     }
 
@@ -304,6 +342,11 @@ impl Host {
             _ => 0,
         };
         let reading = self.processing.per_kilobyte.saturating_mul(bytes as u64) / 1_000;
+        if self.slowed {
+            let added = per_input.saturating_sub(self.processing.per_input);
+            let wait = Duration::from_nanos(added.saturating_mul(self.backlog.len() as u64));
+            self.holds.hold(engine.now(), engine.now() + wait);
+        }
         self.working = true;
         let node = index as u32;
         engine.push_after(per_input + reading, Occurrence::Work { node });

@@ -2,6 +2,7 @@
 //!
 //! - `host`, `process`: the state of one machine; starting and stopping its node
 //! - `alarm`, `clock`, `disk`, `usage`: its timer, clock, snapshot and traffic counters
+//! - `holds`: how long faults have kept its inputs waiting
 //! - `sockets`, `forge`: its datagrams and streams; forged datagrams in its name
 //! - `directory`: which host has which address and name
 //! - `clusters`: which nodes have joined each other
@@ -13,6 +14,7 @@ mod clusters;
 mod directory;
 pub(crate) mod disk;
 mod forge;
+mod holds;
 mod host;
 mod process;
 mod rejoin;
@@ -26,6 +28,7 @@ use serf_core::{Identity, Instant, Member, Node, Params, ProfilePool, Request, S
 
 pub(crate) use clusters::Clusters;
 pub(crate) use directory::Directory;
+pub(crate) use holds::Gap;
 pub use host::State;
 pub(crate) use host::{Host, Processing};
 pub(crate) use process::Memory;
@@ -54,6 +57,8 @@ pub(crate) struct Hosts {
     pub(crate) requests: Vec<(usize, Request)>,
     /// Whether the run has a heal step, in which locked-out nodes get their keys.
     pub(crate) attended: bool,
+    /// Whether the first nodes have started as a converged cluster.
+    pub(crate) started_joined: bool,
     /// When a node was last [saturated](Self::note_saturation).
     pub(crate) saturated: Instant,
 }
@@ -85,6 +90,7 @@ impl Hosts {
             has_application: false,
             requests: Vec::new(),
             attended: false,
+            started_joined: false,
             saturated: Instant::ZERO,
         }
     }

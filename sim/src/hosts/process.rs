@@ -78,6 +78,9 @@ impl Hosts {
         if host.predates_batches {
             node = node.without_batches();
         }
+        if host.models_hashicorp {
+            node = node.without_lag();
+        }
         if let Some(keys) = &host.keyring {
             node = node.with_keyring(keys.clone());
         }
@@ -161,6 +164,8 @@ impl Host {
         }
         self.state = state;
         self.ended = now;
+        self.holds.release(now);
+        self.commands.clear();
         self.leaving = false;
     }
 

@@ -95,7 +95,7 @@ impl Latency {
     }
 
     /// Returns the maximum latency in nanoseconds, or the 98th percentile if it is unbounded.
-    pub(super) fn typical_max(self) -> u64 {
+    pub(crate) fn typical_max(self) -> u64 {
         match self {
             Self::Constant(time) | Self::Uniform(_, time) => nanos(time),
             Self::LogNormal { median, sigma } => {

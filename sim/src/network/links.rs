@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::flow::MAX_PAYLOAD;
 use super::packet::{DATAGRAM_HEADERS, SEGMENT_HEADERS};
-use super::{Link, Traffic};
+use super::{Link, Ratio, Traffic};
 use crate::node_set::NodeSet;
 
 /// The paths from one set of nodes to another, optionally in both directions.
@@ -127,6 +127,13 @@ impl Links {
         paths
             .map(|paths| (paths.from.contains(node), paths.to.contains(node)))
             .collect()
+    }
+
+    /// Returns the nodes at either end of an overridden link that loses every packet.
+    pub(super) fn ends_of_dead_overrides(&self) -> NodeSet {
+        let overrides = self.single.iter();
+        let dead = overrides.filter(|(_, link)| link.loss == Ratio::ALWAYS);
+        dead.flat_map(|(&(from, to), _)| [from, to]).collect()
     }
 
     pub(crate) fn are_alike(&self) -> bool {

@@ -80,6 +80,9 @@ pub(crate) struct Network {
     replayed: Option<Instant>,
     /// The time of the last fault or change that was applied to the network.
     pub(crate) disturbed: Instant,
+    /// The present cuts and routes that are too brief or mild to count.
+    pub(crate) negligible_cuts: Vec<CutId>,
+    pub(crate) negligible_routes: Vec<RouteId>,
     pub(crate) faults: FaultCounts,
     pub(crate) streams: Streams,
     /// The maximum size of one stream read.
@@ -117,6 +120,8 @@ impl Network {
             replays: Replays::default(),
             replayed: None,
             disturbed: Instant::ZERO,
+            negligible_cuts: Vec::new(),
+            negligible_routes: Vec::new(),
             faults: FaultCounts::default(),
             streams: Streams::default(),
             stream_chunk: DEFAULT_STREAM_CHUNK,
@@ -285,6 +290,7 @@ impl Network {
 
     pub(crate) fn remove_route(&mut self, id: RouteId) {
         self.links.remove(id);
+        self.negligible_routes.retain(|other| *other != id);
         self.changed();
     }
 
@@ -298,11 +304,13 @@ impl Network {
 
     pub(crate) fn heal(&mut self, id: CutId) {
         self.cuts.retain(|(other, _)| *other != id);
+        self.negligible_cuts.retain(|other| *other != id);
         self.changed();
     }
 
     pub(crate) fn heal_all(&mut self) {
         self.cuts.clear();
+        self.negligible_cuts.clear();
         self.changed();
     }
 

@@ -144,7 +144,9 @@ impl World {
         scope: StateScope,
         batch: &StateWrites,
     ) -> Result<LamportTime, CommandError> {
-        let version = self.call(node, |it, now| it.write_state(scope, batch, now))?;
+        let version = self.offer(node, Operation::SetState, None, |it, now| {
+            it.write_state(scope, batch, now)
+        })?;
         self.observe(node, What::Wrote { scope, batch });
         self.record_operation(node, Operation::SetState);
         self.drain(node, false);
@@ -190,7 +192,9 @@ impl World {
         payload: &[u8],
     ) -> Result<LamportTime, CommandError> {
         let ltime = self
-            .call(node, |it, now| it.user_event(name, payload, false, now))
+            .offer(node, Operation::UserEvent, None, |it, now| {
+                it.user_event(name, payload, false, now)
+            })
             .inspect_err(|error| {
                 if !matches!(error, CommandError::NotRunning | CommandError::TooLarge(_)) {
                     self.observe(node, What::Refused);
@@ -221,7 +225,10 @@ impl World {
         payload: &[u8],
     ) -> Result<CommandId, CommandError> {
         self.note_message(node, payload.len());
-        let id = self.call(node, |it, now| it.send(member, payload, now))?;
+        let receiver = Name::new(member).ok().and_then(|name| self.index_of(&name));
+        let id = self.offer(node, Operation::Send, receiver, |it, now| {
+            it.send(member, payload, now)
+        })?;
         let to = member;
         self.observe(node, What::MessageSent { id, to, payload });
         self.record_operation(node, Operation::Send);
@@ -292,7 +299,9 @@ impl World {
         payload: &[u8],
         params: &QueryParams,
     ) -> Result<QueryKey, CommandError> {
-        let query = self.call(node, |it, now| it.query(name, payload, params, now))?;
+        let query = self.offer(node, Operation::Query, None, |it, now| {
+            it.query(name, payload, params, now)
+        })?;
         self.note_message(node, name.len() + payload.len());
         self.record_operation(node, Operation::Query);
         // The node's own response is immediate.
@@ -343,6 +352,28 @@ impl World {
         let now = self.local(node);
         let running = self.hosts[node].running().ok_or(CommandError::NotRunning)?;
         run(running, now).inspect_err(|error| self.observe(node, What::Rejected(error)))
+    }
+
+    /// Like [`call`](Self::call), for work whose refusal an expectation or a statistic counts.
+    fn offer<T>(
+        &mut self,
+        node: usize,
+        operation: Operation,
+        to: Option<usize>,
+        run: impl FnOnce(&mut Node, Instant) -> Result<T, CommandError>,
+    ) -> Result<T, CommandError> {
+        self.call(node, run).inspect_err(|error| {
+            if !matches!(error, CommandError::NotRunning) {
+                self.observe(
+                    node,
+                    What::Unsent {
+                        operation,
+                        to,
+                        error,
+                    },
+                );
+            }
+        })
     }
 
     fn note_message(&mut self, node: usize, bytes: usize) {

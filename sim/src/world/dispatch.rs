@@ -77,19 +77,29 @@ impl World {
         match occurrence {
             Occurrence::Transmit { connection, to } => self.sockets().wake_sender(connection, to),
             Occurrence::Work { node } => self.finish_slow_input(node as usize),
-            Occurrence::Planned(planned) => match *planned {
-                Planned::Once(op) => self.apply(op),
-                Planned::Begin { id, op } => {
-                    self.lasting.begin(id, op.clone());
+            Occurrence::Planned(planned) => self.carry_out(*planned),
+            input => self.deliver(input, false),
+        }
+    }
+
+    fn carry_out(&mut self, planned: Planned) {
+        match planned {
+            Planned::Once(op) => self.apply(op),
+            Planned::Begin { id, op } => {
+                self.is_negligible = self.lasting.begin(id, op.clone(), self.is_negligible);
+                self.apply(op);
+            }
+            Planned::End { id, op } => {
+                if let Some((op, is_negligible)) = self.lasting.end(id, op) {
+                    self.is_negligible = is_negligible;
                     self.apply(op);
                 }
-                Planned::End { id, op } => {
-                    if let Some(op) = self.lasting.end(id, op) {
-                        self.apply(op);
-                    }
-                }
-            },
-            input => self.deliver(input, false),
+            }
+            Planned::Negligible(planned) => {
+                self.is_negligible = true;
+                self.carry_out(*planned);
+                self.is_negligible = false;
+            }
         }
     }
 

@@ -6,12 +6,11 @@ use serf_core::wire::Wires;
 use serf_core::{Instant, Member, Node, Status};
 
 use super::World;
-use crate::node_set::NodeSet;
 
 const FIRST_PROTOCOL_WITH_TAGS: u8 = 3;
 
-/// For how long a node must have been healthy before an explicit deadline applies to it.
-const WARM_UP: Duration = Duration::from_secs(15);
+/// How long a node may take to rejoin its cluster.
+pub(crate) const WARM_UP: Duration = Duration::from_secs(15);
 
 impl World {
     /// Returns a bound on how far any two nodes' clocks have drifted apart.
@@ -19,9 +18,10 @@ impl World {
         self.hosts.iter().map(|it| it.clock.drift(self.now())).sum()
     }
 
-    /// Returns the running nodes with their indices.
+    /// Returns the running nodes with their indices. A negligible pause hides none.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = (usize, &Node)> {
-        self.running().filter_map(|it| Some((it, self.node(it)?)))
+        let awake = (0..self.len()).filter(|&it| self.hosts[it].is_awake());
+        awake.filter_map(|it| Some((it, self.node(it)?)))
     }
 
     /// Returns the node that has this member's name and address.
@@ -81,30 +81,24 @@ impl World {
         healthy && self.cluster_of(node) == self.cluster_of(peer) && !self.is_contested(node)
     }
 
-    /// Returns the nodes that `origin` can be expected to reach: its neighbours in the network, and the
-    /// nodes with which it has a tenth of the cluster as common neighbours.
-    pub(crate) fn within_reach(&self, origin: usize) -> NodeSet {
-        let network = &self.network;
-        if !network.is_cut() {
-            return (0..self.len()).collect();
-        }
-        let is_bridge =
-            |&node: &usize| self.hosts[node].is_healthy() && network.connects(origin, node);
-        let bridges = Vec::from_iter((0..self.len()).filter(is_bridge));
-        // No partition tells the nodes of a group apart.
-        let groups = network.groups(self.len());
-        let mut bridged = vec![None; self.len()];
-        let reaches = |&node: &usize| {
-            node == origin
-                || network.connects(origin, node)
-                || *bridged[groups[node]].get_or_insert_with(|| {
-                    let common = bridges
-                        .iter()
-                        .filter(|&&bridge| network.connects(bridge, node));
-                    common.count() * 10 >= self.len()
-                })
+    /// Returns `true` if a node has started as a member of a converged cluster, and has not joined since.
+    pub(crate) fn has_always_been_there(&self, node: usize) -> bool {
+        let host = &self.hosts[node];
+        self.hosts.started_joined && host.started == Instant::ZERO && host.rejoin.joined.is_none()
+    }
+
+    /// Returns `true` if either node has just started, and the two do not list each other yet.
+    pub(crate) fn are_rejoining(&self, one: usize, other: usize) -> bool {
+        let is_new = |&node: &usize| {
+            self.now() < self.hosts[node].started + WARM_UP && !self.has_always_been_there(node)
         };
-        (0..self.len()).filter(reaches).collect()
+        // To a node whose first join is in flight, events belong to the past.
+        let is_joining = |node: usize| self.hosts[node].rejoin.joined == Some(false);
+        let mut new = [one, other].into_iter().filter(is_new).peekable();
+        new.peek().is_some()
+            && (new.any(is_joining)
+                || !self.lists_alive(one, other)
+                || !self.lists_alive(other, one))
     }
 
     /// Returns `true` if the node's current process was already running at `at`.

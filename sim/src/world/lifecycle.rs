@@ -8,7 +8,7 @@ use serf_core::{Instant, StateScope};
 use super::World;
 use super::hosting::Notice;
 use super::{Operation, What};
-use crate::engine::event::{Occurrence, Op};
+use crate::engine::event::{Occurrence, Op, Planned};
 use crate::hosts::{Memory, SeedList, State};
 use crate::network::link::nanos;
 
@@ -259,10 +259,13 @@ impl World {
     /// Suspends a node, as a debugger or hypervisor would. Datagrams queue up to the size of a
     /// socket buffer.
     pub fn pause(&mut self, node: usize) {
+        let host = &mut self.hosts[node];
+        host.negligible.pause = self.is_negligible && host.is_awake();
         if self.state(node) == State::Running {
             self.record_operation(node, Operation::Pause);
             self.network.faults.pauses += 1;
             self.hosts[node].state = State::Paused;
+            self.hosts[node].update_holds(self.engine.now());
         }
     }
 
@@ -274,7 +277,11 @@ impl World {
         }
         self.record_operation(node, Operation::Resume);
         self.hosts[node].state = State::Running;
+        self.hosts[node].update_holds(self.engine.now());
         self.hosts[node].sync_wall_clock(self.engine.now());
+        for op in std::mem::take(&mut self.hosts[node].commands) {
+            self.engine.schedule(Duration::ZERO, Planned::Once(op));
+        }
         self.notify(node, Notice::Ready);
         if self.hosts[node].blocked {
             self.tick_if_due(node);
@@ -288,11 +295,14 @@ impl World {
     /// Incoming datagrams queue up to the size of a socket buffer. Unlike a paused node, a blocked
     /// node keeps running its timers, so it suspects its peers.
     pub fn block(&mut self, node: usize) {
-        let up = self.hosts[node].is_up();
+        let host = &mut self.hosts[node];
+        host.negligible.block = self.is_negligible && (!host.blocked || host.negligible.block);
+        let up = host.is_up();
         if up && !self.hosts[node].blocked {
             self.record_operation(node, Operation::Block);
             self.network.faults.blocks += 1;
             self.hosts[node].blocked = true;
+            self.hosts[node].update_holds(self.engine.now());
         }
     }
 
@@ -303,6 +313,7 @@ impl World {
         }
         self.record_operation(node, Operation::Unblock);
         self.sockets().release(node);
+        self.hosts[node].update_holds(self.engine.now());
         if self.state(node) == State::Running {
             self.read_backlog(node);
         }
@@ -315,7 +326,10 @@ impl World {
     pub fn set_cpu(&mut self, node: usize, per_input: Option<Duration>) {
         self.record_operation(node, Operation::SetCpu);
         self.network.faults.slow_downs += u64::from(per_input.is_some());
-        self.hosts[node].slow_down(per_input.map(nanos));
+        let host = &mut self.hosts[node];
+        host.slow_down(per_input.map(nanos));
+        host.negligible.slowness = self.is_negligible;
+        host.update_holds(self.engine.now());
         if per_input.is_none() && self.hosts[node].is_reading() {
             self.read_backlog(node);
         }

@@ -6,12 +6,14 @@
 //! - `commands`, `operations`: commands to nodes; network faults and scheduled operations
 //! - `inspect`, `facts`, `truth`: read-only access, for users and for the checks
 //! - `check`, `observation`, `views`: the trait of a check, what it observes, and the judged views
+//! - `excuses`: the one function that releases a node from an obligation, and counts that
 //! - `observers`, `failure`: the checks and event log of one world, and the error type
 //! - `hosting`, `grace`: the interface for applications on the nodes; their time to stop
 
 mod check;
 mod commands;
 mod dispatch;
+mod excuses;
 mod facts;
 mod failure;
 mod grace;
@@ -30,6 +32,9 @@ use serf_core::Params;
 
 pub(crate) use check::Checks;
 pub use check::{Check, Tally};
+use excuses::Excuses;
+pub(crate) use excuses::{Duty, Excuse};
+pub(crate) use facts::WARM_UP;
 pub use failure::Failure;
 pub(crate) use failure::Symptom;
 use grace::Grace;
@@ -66,6 +71,10 @@ pub struct World {
     observers: Observers,
     hosting: Hosting,
     grace: Grace,
+    excuses: Excuses,
+    /// Set while a negligible fault is being scheduled or applied. It disturbs no node and no network, so
+    /// the checks go on as if it were not there.
+    pub(crate) is_negligible: bool,
 }
 
 impl World {
@@ -81,6 +90,8 @@ impl World {
             observers: Observers::new(checks),
             hosting: Hosting::new(),
             grace: Grace::default(),
+            excuses: Excuses::default(),
+            is_negligible: false,
         }
     }
 
@@ -184,7 +195,7 @@ impl World {
         self.observers.views_changed = true;
         let host = &mut self.hosts[node];
         let now = self.engine.now();
-        if is_disruptive(operation) {
+        if is_disruptive(operation) && !self.is_negligible {
             host.disturbed = now;
         }
         if operation == Operation::Join {
@@ -199,7 +210,9 @@ impl World {
 
     /// Records a change to the network, for the checks.
     fn record_network(&mut self, operation: NetworkChange) {
-        self.network.disturbed = self.engine.now();
+        if !self.is_negligible {
+            self.network.disturbed = self.engine.now();
+        }
         self.observe(self.len(), What::Network(operation));
     }
 
@@ -216,6 +229,12 @@ impl World {
 
     pub(crate) fn symptom(&self) -> Option<Symptom> {
         self.observers.symptom.get()
+    }
+
+    /// Returns `true` if the check of this name has ended the run.
+    pub(crate) fn was_ended_by(&self, check: &str) -> bool {
+        let failure = self.observers.failure.as_ref();
+        failure.is_some_and(|failure| failure.expected == check)
     }
 
     /// Lets a world that has failed go on, watched only by the check of this name.

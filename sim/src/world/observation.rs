@@ -181,6 +181,15 @@ pub enum What<'a> {
     /// Time has advanced to something other than a datagram, which has yet to take effect. The observation's node
     /// index is out of range.
     Due,
+    /// The running node refused a user event, a query, a write or a direct message, for any reason.
+    Unsent {
+        /// [`Operation::UserEvent`], [`Operation::Query`], [`Operation::SetState`] or [`Operation::Send`].
+        operation: Operation,
+        /// The index of the receiver of a message, if there is such a node.
+        to: Option<usize>,
+        /// The reason.
+        error: &'a CommandError,
+    },
 }
 
 /// A command or fault applied to a node.
@@ -215,16 +224,6 @@ pub enum Operation {
     SetBans,
 }
 
-impl Operation {
-    /// Returns `true` if it makes a healthy node unhealthy.
-    pub(crate) fn impairs(self) -> bool {
-        matches!(
-            self,
-            Self::Crash | Self::Pause | Self::Block | Self::Leave | Self::SetCpu
-        )
-    }
-}
-
 /// A change to the network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -251,6 +250,7 @@ impl What<'_> {
                 Wants::SENT
             }
             Self::MessageSent { .. } | Self::MessageEnded { .. } | Self::Rejected(_) => Wants::SENT,
+            Self::Unsent { .. } => Wants::SENT,
             Self::Streamed { .. } => Wants::STREAMS,
             Self::Asked { .. } | Self::Addressed { .. } | Self::Answered { .. } => Wants::QUERIES,
             Self::Datagram { .. } => Wants::DATAGRAMS,
@@ -283,8 +283,8 @@ impl Wants {
     pub const DATAGRAMS: Self = Self(4);
     /// [`What::Waits`].
     pub const WAITS: Self = Self(8);
-    /// [`What::Sent`], [`What::Refused`], [`What::Rejected`], [`What::Wrote`], [`What::Submitted`]
-    /// and direct messages.
+    /// [`What::Sent`], [`What::Refused`], [`What::Rejected`], [`What::Unsent`], [`What::Wrote`],
+    /// [`What::Submitted`] and direct messages.
     pub const SENT: Self = Self(16);
     /// [`What::Done`] and [`What::Network`].
     pub const OPERATIONS: Self = Self(32);

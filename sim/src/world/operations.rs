@@ -46,6 +46,9 @@ impl World {
     /// [`World::set_links`], and later routes over earlier ones.
     pub fn add_route(&mut self, route: Route) -> RouteId {
         let id = self.network.add_route(route);
+        if self.is_negligible {
+            self.network.negligible_routes.push(id);
+        }
         self.record_network(NetworkChange::SetLinks);
         id
     }
@@ -85,6 +88,9 @@ impl World {
     pub fn cut(&mut self, cut: Cut) -> CutId {
         self.observers.views_changed = true;
         let id = self.network.cut(cut);
+        if self.is_negligible {
+            self.network.negligible_cuts.push(id);
+        }
         self.record_network(NetworkChange::Cut);
         id
     }
@@ -134,19 +140,29 @@ impl World {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn schedule(&mut self, after: Duration, op: Op) {
-        self.engine.schedule(after, Planned::Once(op));
+        self.plan(after, Planned::Once(op));
+    }
+
+    /// Queues an operation. It is negligible if the one that is being planned or applied is.
+    fn plan(&mut self, after: Duration, planned: Planned) {
+        let planned = if self.is_negligible {
+            Planned::Negligible(Box::new(planned))
+        } else {
+            planned
+        };
+        self.engine.schedule(after, planned);
     }
 
     /// Schedules a fault that lasts until [`World::schedule_end`] ends it.
     pub(crate) fn schedule_begin(&mut self, after: Duration, op: Op) -> LastingId {
         let id = self.lasting.next_id();
-        self.engine.schedule(after, Planned::Begin { id, op });
+        self.plan(after, Planned::Begin { id, op });
         id
     }
 
     /// Schedules the end of a fault. `op` undoes it, unless another one of its kind still lasts.
     pub(crate) fn schedule_end(&mut self, after: Duration, id: LastingId, op: Op) {
-        self.engine.schedule(after, Planned::End { id, op });
+        self.plan(after, Planned::End { id, op });
     }
 
     /// Schedules all other running nodes to join through `seed`, one per millisecond, with retries.
@@ -164,6 +180,13 @@ impl World {
     pub fn apply(&mut self, op: Op) {
         if self.defers(&op) {
             return;
+        }
+        // A negligible pause delays the application as well, and must not make its work vanish.
+        if let Some(node) = commanded(&op)
+            && self.state(node) == State::Paused
+            && self.hosts[node].is_awake()
+        {
+            return self.hosts[node].commands.push(op);
         }
         match op {
             Op::Start(node) => self.start(node),
@@ -254,5 +277,21 @@ impl World {
                 drop(self.send(node, &self.name(to).clone(), &payload))
             }
         }
+    }
+}
+
+/// Returns the node that an operation gives a command to, which fails unless the node is running.
+const fn commanded(op: &Op) -> Option<usize> {
+    match *op {
+        Op::UserEvent { node, .. }
+        | Op::Query { node, .. }
+        | Op::WriteState { node, .. }
+        | Op::Send { node, .. }
+        | Op::SetTags { node, .. }
+        | Op::Keys { node, .. }
+        | Op::SetKeyring { node, .. }
+        | Op::ForceLeave { node, .. }
+        | Op::Leave(node) => Some(node),
+        _ => None,
     }
 }

@@ -23,6 +23,7 @@ impl World {
 
     /// Starts the first `count` nodes as converged clusters.
     pub(crate) fn start_joined(&mut self, count: usize) {
+        self.hosts.started_joined = true;
         // Nodes with the same configuration share the member table of one template.
         let mut templates: Vec<(usize, Node)> = Vec::new();
         for node in 0..count {

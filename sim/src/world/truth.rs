@@ -20,10 +20,15 @@ pub(crate) struct Truth {
 }
 
 impl Truth {
-    /// Divides the nodes by the network's partitions.
+    /// Divides the nodes by the network's partitions. Links that lose every packet are one.
     pub(crate) fn of(world: &World) -> Self {
         // No partition separates the nodes of a group, so its first node represents it.
-        let groups = world.network.groups(world.len());
+        let network = world.network.significant();
+        let groups = if network.has_dead_links() {
+            network.neighbourhoods(world.len())
+        } else {
+            vec![0; world.len()]
+        };
         let mut sets = Sets::new(world.len());
         let mut firsts = BTreeMap::new();
         for (node, &group) in groups.iter().enumerate() {
@@ -33,7 +38,7 @@ impl Truth {
         }
         for node in 0..world.len() {
             for &first in firsts.values().filter(|&&it| world.is_together(node, it)) {
-                if world.network.connects(node, first) {
+                if network.are_neighbours(node, first) {
                     sets.join(node, first);
                 }
             }
@@ -80,7 +85,7 @@ impl Truth {
         let mut sizes = vec![0; parts.len()];
         let mut alive = Vec::new();
         for (host, &part) in world.hosts.iter().zip(&parts) {
-            let listed = host.is_reading() && !host.leaving && !host.refused;
+            let listed = host.is_responsive() && !host.leaving && !host.refused;
             if listed {
                 sizes[part] += 1;
                 alive.push(Some(true));

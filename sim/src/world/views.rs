@@ -14,7 +14,7 @@ const NAMED: usize = 5;
 ///
 /// A correct view lists as alive exactly the running nodes that the node is connected to, itself
 /// included, at their current addresses. Nodes of one [cluster](World::set_apart) are connected if
-/// a chain of links passes datagrams or streams both ways. Paused, leaving and
+/// a chain of links passes datagrams or streams both ways, however few. Paused, leaving and
 /// [refused](World::refuse) nodes may have any status.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Views {

@@ -240,8 +240,7 @@ fn a_scenario_holds_every_write_to_its_deadline() {
         let late = failure(&[scope, ("network.latency", "40ms")]).unwrap();
         assert!(late.contains("after 50ms"), "{late}");
     }
-    let vacuous = failure(&[("expect.state_visible_within", "1m")]);
-    assert!(vacuous.unwrap().starts_with("none could be judged"));
+    assert_eq!(failure(&[("expect.state_visible_within", "1m")]), None);
     let unwitnessed = failure(&[
         ("group", "[{ nodes = '1..', wires = 'memberlist' }]"),
         ("work.0.state.nodes", "0"),

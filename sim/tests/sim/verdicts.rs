@@ -183,7 +183,7 @@ fn a_plain_reading_of_the_trace_agrees_with_the_verdict() {
             "delivered_to_all_within" => {
                 (pick(rng, &[0.07, 0.3, 4.1]), pick(rng, &[0.0, 0.0, 0.1]))
             }
-            "converged_within" => (pick(rng, &[3.0, 25.0]), pick(rng, &[0.0, 0.3, 1.0])),
+            "converged_within" => (pick(rng, &[3.0, 25.0]), pick(rng, &[0.0, 0.3, 0.99])),
             _ => (pick(rng, &[3.0, 7.0, 20.0]), pick(rng, &[0.0, 0.1])),
         };
         let value = if key == "taken_for_failed" {
@@ -379,12 +379,13 @@ fn one_side_does_not_notice_a_partition_for_the_other() {
 
 #[test]
 fn an_excuse_is_counted_if_it_was_needed() {
-    for (per_input, excused) in [("1us", 0), ("100ms", 10)] {
+    for (lasts, excused) in [("1ms", 0), ("12s", 3)] {
         let report = twelve_nodes(&format!(
-            "fault = [{{ slow = {{ nodes = '2..', per_input = '{per_input}' }} }}]
+            "fault = [{{ at = '9s', for = '{lasts}', pause.nodes = 11 }}]
              work = [{{ from = '10s', every = '5s', event.nodes = 0 }}]
-             expect.delivered_to_all_within = '20ms'"
+             expect.delivered_to_all_within = '900ms'"
         ));
+        assert!(report.held(), "{report}");
         assert_eq!(
             report.tally("events that were late at an excused node"),
             Some(excused),

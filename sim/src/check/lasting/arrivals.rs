@@ -6,11 +6,11 @@ use std::time::Duration;
 use serf_core::{Answer, CommandId, Event, Instant, LamportTime, Name, QueryKey, StateScope};
 
 use super::writes::{Owner, Write, Writes};
-use crate::check::{Observation, What};
+use crate::check::{Observation, Operation, What};
 use crate::node_set::NodeSet;
 use crate::world::{Symptom, World};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum WorkKind {
     Event,
     /// A query, until each node has received it.
@@ -20,6 +20,19 @@ pub(crate) enum WorkKind {
     Write,
     /// A direct message, until it is acknowledged.
     Message,
+}
+
+impl WorkKind {
+    /// Returns the kind of work that an operation sends, if any.
+    pub(crate) const fn of(operation: Operation) -> Option<Self> {
+        match operation {
+            Operation::UserEvent => Some(Self::Event),
+            Operation::Query => Some(Self::Response),
+            Operation::SetState => Some(Self::Write),
+            Operation::Send => Some(Self::Message),
+            _ => None,
+        }
+    }
 }
 
 /// One piece of work, and how far it has come.
@@ -41,6 +54,10 @@ pub(crate) struct Journey {
 }
 
 impl Journey {
+    pub(crate) fn was_refused(&self) -> bool {
+        matches!(self.key, Key::Refused(_))
+    }
+
     pub(crate) fn is_open(&self) -> bool {
         self.waiting.iter().next().is_some()
     }
@@ -75,7 +92,7 @@ impl Journey {
                 query,
                 node,
             }),
-            Key::Write(_) | Key::Message(..) => None,
+            Key::Write(_) | Key::Message(..) | Key::Refused(_) => None,
         }
     }
 }
@@ -89,6 +106,8 @@ enum Key {
     Response(QueryKey),
     Write(Owner),
     Message(usize, CommandId),
+    /// Work that its sender has refused, and that therefore never arrives.
+    Refused(WorkKind),
 }
 
 /// The journeys of all work. Its owner subscribes to `SENT`, `QUERIES` and `OTHER_EVENTS`.
@@ -99,9 +118,18 @@ pub(crate) struct Arrivals {
     /// The positions of those that were open at the last sample, or have begun since.
     open: BTreeMap<Key, Vec<usize>>,
     writes: Writes,
+    /// Whether refused work has a journey too.
+    pub(crate) counts_refusals: bool,
 }
 
 impl Arrivals {
+    pub(crate) fn new(counts_refusals: bool) -> Self {
+        Self {
+            counts_refusals,
+            ..Self::default()
+        }
+    }
+
     /// Records the start or an arrival of work. `is_due` says whether a node should get what the observed
     /// node sends now.
     pub(crate) fn observe(&mut self, seen: &Observation<'_>, is_due: &dyn Fn(usize) -> bool) {
@@ -154,6 +182,18 @@ impl Arrivals {
                     None,
                 );
             }
+            What::Unsent { operation, to, .. } if self.counts_refusals => {
+                let is_receiver = |&node: &usize| operation != Operation::Send || to == Some(node);
+                let asked = (operation == Operation::Query).then_some(WorkKind::Query);
+                for kind in WorkKind::of(operation).into_iter().chain(asked) {
+                    self.begin(
+                        seen,
+                        Key::Refused(kind),
+                        due().filter(is_receiver).collect(),
+                        None,
+                    );
+                }
+            }
             _ => {}
         }
     }
@@ -166,6 +206,7 @@ impl Arrivals {
                 Key::Response(_) => WorkKind::Response,
                 Key::Write(_) => WorkKind::Write,
                 Key::Message(..) => WorkKind::Message,
+                Key::Refused(kind) => kind,
             },
             sender: seen.node,
             sent: seen.at,
@@ -177,7 +218,9 @@ impl Arrivals {
             write,
         };
         if journey.is_open() {
-            self.open.entry(key).or_default().push(self.journeys.len());
+            if !journey.was_refused() {
+                self.open.entry(key).or_default().push(self.journeys.len());
+            }
             self.journeys.push(journey);
         }
     }

@@ -30,7 +30,8 @@ pub(crate) struct Graph {
 
 impl Graph {
     pub(crate) fn of(world: &World) -> Self {
-        let groups = world.network.neighbourhoods(world.len());
+        let network = world.network.significant();
+        let groups = network.neighbourhoods(world.len());
         let mut classes = vec![None; world.len()];
         let mut firsts: Vec<usize> = Vec::new();
         let mut sizes = Vec::new();
@@ -48,12 +49,12 @@ impl Graph {
         let all = || 0..firsts.len();
         let are_together = |one: usize, other: usize| world.is_together(firsts[one], firsts[other]);
         let are_neighbours = |one: usize, other: usize| {
-            are_together(one, other) && world.network.are_neighbours(firsts[one], firsts[other])
+            are_together(one, other) && network.are_neighbours(firsts[one], firsts[other])
         };
         let neighbours = all().map(|one| all().map(|other| are_neighbours(one, other)).collect());
         let neighbours: Vec<Vec<bool>> = neighbours.collect();
         let can_tell = |from: usize, to: usize| {
-            are_together(from, to) && world.network.can_tell(firsts[from], firsts[to])
+            are_together(from, to) && network.can_tell(firsts[from], firsts[to])
         };
         let reached = Vec::from_iter(all().map(|one| reached_from(one, firsts.len(), can_tell)));
         let relations = all().map(|one| {

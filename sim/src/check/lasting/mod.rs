@@ -7,7 +7,7 @@
 mod arrivals;
 mod graph;
 mod settles;
-mod writes;
+pub(super) mod writes;
 
 pub(crate) use arrivals::{Arrivals, Journey, WorkKind};
 pub(crate) use graph::Graph;

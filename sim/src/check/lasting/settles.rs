@@ -7,8 +7,8 @@ use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Side};
 
 use super::arrivals::{Arrivals, Journey, WorkKind};
 use super::graph::{Graph, Relation};
-use crate::check::{Check, Observation, Tally, Verdict, What};
-use crate::world::{Symptom, World};
+use crate::check::{Check, Observation, Tally, Verdict, Violation, What};
+use crate::world::{Duty, Excuse, Symptom, World};
 
 /// The probe intervals within which work must arrive.
 const WORK_PROBES: u32 = 10;
@@ -28,8 +28,10 @@ pub(crate) struct Settles {
     arrivals: Arrivals,
     /// The number of journeys that have been judged since the cluster settled.
     position: usize,
-    /// A violation that a sample has found.
-    violation: Option<String>,
+    /// Whether the run goes on after a violation.
+    goes_on: bool,
+    counts_refusals: bool,
+    violation: Option<Violation>,
     seconds: u64,
     judged: u64,
 }
@@ -46,6 +48,15 @@ impl Settles {
         }
     }
 
+    /// Like [`Settles::within`], but the run goes on after a violation.
+    pub(crate) fn expected(within: Duration, counts_refusals: bool) -> Self {
+        Self {
+            goes_on: true,
+            counts_refusals,
+            ..Self::within(within)
+        }
+    }
+
     /// Returns how long work may take.
     pub(crate) fn deadline(world: &World) -> Duration {
         WORK_PROBES * world.params.probe_interval
@@ -57,8 +68,52 @@ impl Settles {
     }
 
     /// Returns the first violation. Work is judged at its deadline, or when the fault changes.
-    pub(crate) fn violation(&self) -> Option<&str> {
-        self.violation.as_deref()
+    pub(crate) fn violation(&self) -> Option<&Violation> {
+        self.violation.as_ref()
+    }
+
+    /// Keeps the first violation.
+    fn note(&mut self, world: &World, verdict: Verdict) {
+        if let Err(found) = verdict {
+            let symptom = world.symptom();
+            world.set_symptom(None);
+            self.violation = Some(Violation {
+                at: world.now(),
+                found,
+                symptom,
+            });
+        }
+    }
+
+    /// Returns the violation, if it ends the run.
+    fn verdict(&self, world: &World) -> Verdict {
+        let Some(violation) = self.violation.as_ref().filter(|_| !self.goes_on) else {
+            return Ok(());
+        };
+        world.set_symptom(violation.symptom);
+        Err(violation.found.clone())
+    }
+
+    fn judge_observation(&mut self, seen: &Observation<'_>) -> Verdict {
+        let Some(graph) = &self.settled else {
+            return Ok(());
+        };
+        let world = seen.world;
+        let is_change = match seen.what {
+            What::Event(Event::Member(change)) => return judge_change(seen, change, graph),
+            What::Network(_) | What::Started { .. } => !world.is_negligible,
+            What::Done(_) => world.hosts[seen.node].disturbed == seen.at,
+            _ => false,
+        };
+        if is_change {
+            self.judge_work(world)?;
+            self.settled = None;
+        } else {
+            let is_due =
+                |node| graph.has_path(seen.node, node) && world.lists_alive(seen.node, node);
+            self.arrivals.observe(seen, &is_due);
+        }
+        Ok(())
     }
 
     fn judge_second(&mut self, world: &World) -> Verdict {
@@ -66,6 +121,8 @@ impl Settles {
             if unchanged_since(world).is_none_or(|since| world.now() < since + self.within) {
                 return Ok(());
             }
+            self.arrivals = Arrivals::new(self.counts_refusals);
+            self.position = 0;
             let graph = self.settled.insert(Graph::of(world));
             judge_views(world, graph)
                 .map_err(|found| format!("after {:?}, {found}", self.within))?;
@@ -102,13 +159,14 @@ fn unchanged_since(world: &World) -> Option<Instant> {
         }
         since = since.max(host.disturbed).max(host.ended);
     }
-    (!world.network.is_usable(&world.params)).then_some(since)
+    (!world.network.significant().is_usable(&world.params)).then_some(since)
 }
 
 fn judge_views(world: &World, graph: &Graph) -> Verdict {
     let mut judged = BTreeSet::new();
     for (observer, node) in world.nodes() {
-        let is_excused = graph.is_alone(observer) && node.reachability().side == Side::CutOff;
+        let is_cut_off = graph.is_alone(observer) && node.reachability().side == Side::CutOff;
+        let is_excused = world.excuses(Duty::View, is_cut_off.then_some(Excuse::ReportsCutOff));
         if is_excused || !judged.insert((graph.class(observer), node.view_digest())) {
             continue;
         }
@@ -163,6 +221,9 @@ fn describe_late(journey: &Journey, deadline: Duration) -> String {
         sender, longest, ..
     } = journey;
     match journey.waiting.iter().next() {
+        _ if journey.was_refused() => {
+            format!("node {sender} refused {work}. `expect.allow_refusals = true` accepts that")
+        }
         Some(node) => format!(
             "after {deadline:?}, {work} of node {sender} {lack} {} of the members that it lists as alive, \
              such as node {node}",
@@ -176,37 +237,23 @@ impl Check for Settles {
     describe! { Self::NAME, MEMBER_EVENTS | OTHER_EVENTS | SENT | QUERIES | OPERATIONS | STARTED }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
-        let Some(graph) = &self.settled else {
+        if self.violation.is_some() {
             return Ok(());
-        };
-        let world = seen.world;
-        let is_change = match seen.what {
-            What::Event(Event::Member(change)) => return judge_change(seen, change, graph),
-            What::Network(_) | What::Started { .. } => true,
-            What::Done(_) => world.hosts[seen.node].disturbed == seen.at,
-            _ => false,
-        };
-        if is_change {
-            self.judge_work(world)?;
-            self.settled = None;
-            self.arrivals = Arrivals::default();
-            self.position = 0;
-        } else {
-            let is_due =
-                |node| graph.has_path(seen.node, node) && world.lists_alive(seen.node, node);
-            self.arrivals.observe(seen, &is_due);
         }
-        Ok(())
+        let verdict = self.judge_observation(seen);
+        self.note(seen.world, verdict);
+        self.verdict(seen.world)
     }
 
     fn sample(&mut self, world: &World) {
         if self.violation.is_none() {
-            self.violation = self.judge_second(world).err();
+            let verdict = self.judge_second(world);
+            self.note(world, verdict);
         }
     }
 
-    fn verify(&mut self, _world: &World) -> Verdict {
-        self.violation.clone().map_or(Ok(()), Err)
+    fn verify(&mut self, world: &World) -> Verdict {
+        self.verdict(world)
     }
 
     fn tally(&self) -> Tally {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use crate::world::World;
 
 /// The node that a key belongs to, or `None` for the cluster.
-pub(super) type Owner = Option<usize>;
+pub(in crate::check) type Owner = Option<usize>;
 
 /// A write of one key.
 #[derive(Debug, Clone)]
-pub(super) struct Write {
+pub(in crate::check) struct Write {
     writer: usize,
     key: (Owner, String),
     /// Its position among the writes of the key.
@@ -18,10 +18,10 @@ pub(super) struct Write {
 
 /// The values of each key, in the order in which they were written. `None` is a deletion.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Writes(BTreeMap<(Owner, String), Vec<Option<String>>>);
+pub(in crate::check) struct Writes(BTreeMap<(Owner, String), Vec<Option<String>>>);
 
 impl Writes {
-    pub(super) fn add(
+    pub(in crate::check) fn add(
         &mut self,
         writer: usize,
         owner: Owner,
@@ -41,7 +41,7 @@ impl Writes {
 
     /// Returns `true` if a node shows the value of a write or of a later one. The writer's current value
     /// counts too, because a write can expire, or lose against a concurrent one.
-    pub(super) fn is_visible(&self, write: &Write, node: usize, world: &World) -> bool {
+    pub(in crate::check) fn is_visible(&self, write: &Write, node: usize, world: &World) -> bool {
         let (owner, key) = &write.key;
         let shown_by = |node| {
             let node = world.node(node)?;

@@ -8,7 +8,8 @@ use serf_core::{Event, Instant, LamportTime, UserEvent};
 
 use super::catch_up::{CatchUp, SPREAD_TIME};
 use crate::check::{Account, Check, Ledger, Observation, Phase, Receipt, Tally, Verdict, What};
-use crate::world::World;
+use crate::node_set::NodeSet;
+use crate::world::{Duty, Excuse, World};
 
 /// Checks the delivery guarantees of user events.
 ///
@@ -65,7 +66,14 @@ impl Delivery {
     /// seconds that all other nodes had.
     #[must_use]
     pub fn caught_up_within(mut self, bound: Duration) -> Self {
-        self.catch_up.within = Some(bound);
+        self.catch_up.set_deadline(bound, NodeSet::default());
+        self
+    }
+
+    /// Like [`Delivery::caught_up_within`], but the run goes on, and the account has the first violation.
+    pub(crate) fn expecting_catch_up(mut self, bound: Duration, except: NodeSet) -> Self {
+        self.catch_up.set_deadline(bound, except);
+        self.catch_up.goes_on = true;
         self
     }
 
@@ -114,12 +122,25 @@ impl Delivery {
             };
             let bound_by = |node| world.is_established(node, event.sender, event.at);
             let reliable = event.tree_only || !flood && !dies_out;
-            if clock_current && connected && reliable && bound_by(event.sender) {
+            let excuse = Excuse::first([
+                (!connected && self.within.is_some(), Excuse::NetworkChanged),
+                (!connected, Excuse::Unhealed),
+                (!bound_by(event.sender), Excuse::Unhealthy),
+                (!clock_current, Excuse::StaleClock),
+                (!reliable, Excuse::Gossip),
+            ]);
+            if !world.excuses(Duty::EventInTime, excuse) {
                 let strict = self.within.is_some() && event.tree_only;
                 let met = |it| event.delivered.contains(it) || !strict && event.missed.contains(it);
                 // A split that outlasts the fault is for the check of views to judge.
                 let is_peer = |it| self.within.is_some() || world.lists_alive(it, event.sender);
-                let late = |&it: &usize| !met(it) && bound_by(it) && is_peer(it);
+                let excuse = |node| {
+                    Excuse::first([
+                        (!bound_by(node), Excuse::Unhealthy),
+                        (!is_peer(node), Excuse::NoPath),
+                    ])
+                };
+                let late = |&it: &usize| !met(it) && !world.excuses(Duty::LateNode, excuse(it));
                 if let Some(node) = event.lacking(world).find(late) {
                     let count = event.delivered.len();
                     world.note_symptom(event.missing_at(node));
@@ -208,6 +229,10 @@ impl Check for Delivery {
                     self.deadlines.push_back((id, clock_current));
                     self.open.push(id);
                 }
+            }
+            // A fault that begins after a deadline must not excuse it.
+            What::Done(_) | What::Network(_) => {
+                self.catch_up.judge(&self.ledger, seen.world, false)?
             }
             What::Event(Event::User(event)) => {
                 self.judge_deadlines(seen.world)?;

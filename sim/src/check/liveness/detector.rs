@@ -7,7 +7,7 @@ use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, Node,
 
 use super::lone_failure::{LoneFailure, timeout};
 use crate::check::{Check, Observation, Tally, Verdict, What};
-use crate::world::World;
+use crate::world::{Duty, Excuse, World};
 
 /// The number of nodes that are followed.
 const FOLLOWED_NODES: usize = 16;
@@ -61,18 +61,23 @@ impl Suspicions {
         let is_lone = self.lone.applies(world);
         let has_had_batch = |node: &Node| node.counters().batches > 0;
         let has_batches = world.node(node).is_some_and(has_had_batch);
-        let shortest = match &event.cause {
-            // In a large cluster, the timer runs from the first failed probe, which only its prober sees.
-            _ if has_batches => Duration::ZERO,
-            // A root gets the prober's verdict in a report, and so may never have received a batch.
-            Cause::Declared { .. } if world.nodes().any(|it| has_had_batch(it.1)) => Duration::ZERO,
+        // In a large cluster, the timer runs from the first failed probe, which only its prober sees. A root gets
+        // the prober's verdict in a report, and so may never have received a batch.
+        let is_timed_elsewhere = has_batches
+            || matches!(event.cause, Cause::Declared { .. })
+                && world.nodes().any(|it| has_had_batch(it.1));
+        let (shortest, excuse) = match &event.cause {
+            _ if is_timed_elsewhere => (Duration::ZERO, Some(Excuse::Batches)),
             Cause::SuspicionExpired { accusers } if is_first => {
                 self.judged_in_full += 1;
-                timeout(params, size, accusers.len().saturating_sub(1))
+                (
+                    timeout(params, size, accusers.len().saturating_sub(1)),
+                    None,
+                )
             }
-            _ if params.refusal_timeout.is_zero() => timeout(params, 1, 0),
-            _ if size > FEW_SUSPECTS => Duration::ZERO,
-            _ => timeout(params, 1, 0).min(params.refusal_timeout),
+            _ if params.refusal_timeout.is_zero() => (timeout(params, 1, 0), None),
+            _ if size > FEW_SUSPECTS => (Duration::ZERO, Some(Excuse::ManySuspects)),
+            _ => (timeout(params, 1, 0).min(params.refusal_timeout), None),
         };
         // The last round of pings can begin at the deadline.
         let limit = |params: &Params| timeout(params, size, 0) + 3 * params.probe_timeout;
@@ -91,7 +96,11 @@ impl Suspicions {
         let lasted = host.clock.local(seen.at).since(began);
         self.judged += 1;
         // The node rounds the scale and the timeout down.
-        if lasted < shortest.mul_f64(0.99) || is_lone && lasted > longest {
+        let is_early =
+            !world.excuses(Duty::ShortestSuspicion, excuse) && lasted < shortest.mul_f64(0.99);
+        let excuse = (!is_lone).then_some(Excuse::OtherFaults);
+        let is_late = !world.excuses(Duty::LongestSuspicion, excuse) && lasted > longest;
+        if is_early || is_late {
             bail!("node {node} failed {name} after {lasted:?}, not {shortest:?} to {longest:?}");
         }
         Ok(())

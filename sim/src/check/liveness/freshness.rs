@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use serf_core::{Instant, StateScope};
 
-use crate::check::{Account, Check, Observation, Tally, Verdict, What};
+use crate::check::{Check, Observation, Tally, Verdict, What};
 use crate::world::World;
 
 /// Checks that each key-value write, or a later one of the same key, is visible within a deadline.
 ///
 /// A write is judged before anything happens after its deadline, at every node that uses the native wire format
 /// and has been running since the write. It is skipped if its writer has stopped.
-/// Network faults are no excuse. `expect.state_visible_within` enables this check.
+/// Network faults are no excuse.
 #[derive(Debug, Clone)]
 pub struct Freshness {
     deadline: Duration,
@@ -33,6 +33,7 @@ struct Write {
 }
 
 impl Freshness {
+    pub(crate) const NAME: &str = "key-value writes become visible in time";
     /// The name of the count of judged writes in a report.
     pub(crate) const JUDGED: &str = "writes held to a deadline";
 
@@ -44,25 +45,6 @@ impl Freshness {
             pending: VecDeque::new(),
             judged: 0,
         }
-    }
-
-    /// Returns the writes of a run that has ended. One before its deadline is open unless it is visible.
-    pub(crate) fn account(&self, world: &World) -> Account {
-        let mut account = Account {
-            met: self.judged,
-            ..Account::default()
-        };
-        let mut rest = self.clone();
-        while let Some(at) = rest.pending.front().map(|write| write.at) {
-            let simultaneous = rest.pending.partition_point(|write| write.at == at);
-            for write in rest.pending.range(..simultaneous) {
-                if let Err(found) = rest.judge(write, world) {
-                    account.add_unmet(at + self.deadline, world.now(), found, None);
-                }
-            }
-            rest.pending.drain(..simultaneous);
-        }
-        account
     }
 
     /// Returns whether the write could be judged.
@@ -97,10 +79,7 @@ impl Freshness {
 }
 
 impl Check for Freshness {
-    describe!(
-        "key-value writes become visible in time",
-        SENT | WAITS | TRANSIT
-    );
+    describe!(Self::NAME, SENT | WAITS | TRANSIT);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         match seen.what {

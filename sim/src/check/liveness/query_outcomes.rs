@@ -6,8 +6,8 @@ use std::time::Duration;
 use regex::Regex;
 use serf_core::{Answer, Instant, Member, Name, Node, QueryKey, QueryParams, QuerySummary, Status};
 
-use crate::check::{Check, Observation, Phase, Tally, Verdict, What};
-use crate::world::{Symptom, World};
+use crate::check::{Check, Observation, Tally, Verdict, What};
+use crate::world::{Duty, Excuse, Symptom, World};
 
 /// The default timeout, in gossip intervals per decimal digit of the cluster size.
 const TIMEOUT_INTERVALS: u32 = 16;
@@ -36,8 +36,8 @@ struct Open {
     /// The requester's start count.
     process: u64,
     timeout: Option<Duration>,
-    /// Whether nothing could explain a silent member, when the query was sent.
-    requires_answers: bool,
+    /// What could explain a silent member, when the query was sent.
+    excuse: Option<Excuse>,
     addressed: BTreeSet<Name>,
     answered: BTreeSet<Name>,
     silent: BTreeSet<Name>,
@@ -81,7 +81,9 @@ impl Open {
         let default = host.params.gossip_interval * intervals;
         let timeout = self.timeout.unwrap_or(default);
         // A healthy clock may be a hundredth slow.
-        host.is_healthy() && self.at.max(host.disturbed) + timeout + timeout / 50 < world.now()
+        host.is_healthy()
+            && host.is_reading()
+            && self.at.max(host.disturbed) + timeout + timeout / 50 < world.now()
     }
 }
 
@@ -116,7 +118,11 @@ impl Check for QueryOutcomes {
                     at: seen.at,
                     process: world.hosts[node].starts,
                     timeout: params.timeout,
-                    requires_answers: plain && reliable && world.phase() == Phase::Steady,
+                    excuse: Excuse::first([
+                        (!plain, Excuse::Filtered),
+                        (!reliable, Excuse::Gossip),
+                    ])
+                    .or_else(|| world.unsteadiness()),
                     addressed: addressed(world.node(node), params),
                     ..Open::default()
                 };
@@ -138,7 +144,8 @@ impl Check for QueryOutcomes {
             if let Some(summary) = world.query_summary(node, query) {
                 open.judge(summary).map_err(fail)?;
                 self.judged += 1;
-                if open.requires_answers && world.phase() == Phase::Steady {
+                let excuse = open.excuse.or_else(|| world.unsteadiness());
+                if !world.excuses(Duty::QueryComplete, excuse) {
                     self.complete += 1;
                     if let Some(name) = open.silent.first() {
                         if let Some(silent) = world.index_of(name) {

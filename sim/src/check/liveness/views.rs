@@ -7,7 +7,7 @@ use serf_core::{Instant, Member, Node, Status};
 
 use crate::check::{Check, Tally, Verdict};
 use crate::rows::grown;
-use crate::world::{Truth, World};
+use crate::world::{Duty, Truth, World};
 
 /// Checks that all [views](crate::check::Views) are correct once the world has been
 /// [healed](World::healed_since) for the [settling time](crate::check::settling_time), and stay so.
@@ -36,6 +36,8 @@ impl Check for Agreement {
     describe!("undisturbed nodes agree");
 
     fn verify(&mut self, world: &World) -> Verdict {
+        // This counts for all checks that depend on the phase.
+        world.excuses(Duty::World, world.unsteadiness());
         let now = world.now();
         let before = std::mem::take(&mut self.wrong_since);
         let bound = self.bound.or(world.settling_time());

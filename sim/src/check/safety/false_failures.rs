@@ -1,18 +1,14 @@
 //! Healthy, reachable members are not declared failed, and do not stay failed after a fault.
 
-use std::time::Duration;
-
 use serf_core::{Cause, Event, MemberEventKind, Status};
 
+use super::outages::Outages;
 use super::reachability::Reachability;
-use crate::check::{Check, Observation, Phase, Tally, Verdict, Wants, What};
-use crate::chronicle::{Excuse, Verdicts, cause};
+use crate::check::{Account, Check, Observation, Phase, Tally, Verdict, Wants, What};
+use crate::chronicle::{self, Verdicts, cause};
 use crate::node_set::NodeSet;
 use crate::rows::Rows;
-use crate::world::{Symptom, World};
-
-/// For how long a fault explains a failure.
-const GRACE: Duration = Duration::from_secs(60);
+use crate::world::{Duty, Excuse, Symptom, World};
 
 /// Checks for false positives of the failure detector.
 ///
@@ -23,12 +19,18 @@ const GRACE: Duration = Duration::from_secs(60);
 /// - In a converged world with lossless links, no node lists a running peer as failed.
 ///
 /// The tally counts every running node that is declared failed. It is a false failure if it breaks
-/// the first rule, or if no fault of the last minute explains it, other than packet loss. With loss
+/// the first rule, or if no outage explains it: a probe interval or more in which either node was paused,
+/// blocked or busy, or in which nothing passed between the two. Packet loss is no outage. With loss
 /// the guarantee is probabilistic, so only [`FalseFailures::none`] rejects the second kind.
 #[derive(Debug, Clone, Default)]
 pub struct FalseFailures {
     strict: bool,
+    /// If a scenario expects no false failure: the nodes that this does not cover.
+    except: Option<NodeSet>,
+    /// The first false failure of any other node.
+    account: Account,
     verdicts: Verdicts,
+    outages: Outages,
     reachability: Reachability,
     /// Members whose current failure has been counted as false.
     counted: NodeSet,
@@ -38,6 +40,8 @@ pub struct FalseFailures {
 }
 
 impl FalseFailures {
+    pub(crate) const NONE: &str = "no healthy, reachable member is taken for failed";
+
     /// Accepts no false failure.
     #[must_use]
     pub fn none() -> Self {
@@ -46,22 +50,28 @@ impl FalseFailures {
             ..Self::default()
         }
     }
-}
 
-/// Returns `true` if no fault other than packet loss explains a verdict on a running member.
-fn is_false(world: &World, observer: usize, member: usize, excuse: Option<Excuse>) -> bool {
-    let (one, other) = (&world.hosts[observer], &world.hosts[member]);
-    let disturbed = [one.disturbed, other.disturbed, world.network.disturbed];
-    let unexplained = matches!(excuse, Some(Excuse::None | Excuse::Network));
-    world.network.connects(observer, member)
-        && (one.is_healthy() && other.is_healthy())
-        && (unexplained || disturbed.iter().all(|&it| it + GRACE < world.now()))
+    /// Like [`FalseFailures::none`], but the run goes on, and the [account](Self::account) has the first one.
+    pub(crate) fn expected(except: NodeSet) -> Self {
+        Self {
+            except: Some(except),
+            ..Self::none()
+        }
+    }
+
+    /// Returns its one obligation, which covers the whole run.
+    pub(crate) fn account(&self) -> Account {
+        Account {
+            met: 1,
+            ..self.account.clone()
+        }
+    }
 }
 
 impl Check for FalseFailures {
     fn name(&self) -> &'static str {
         match self.strict {
-            true => "no healthy, reachable member is taken for failed",
+            true => Self::NONE,
             false => "no healthy, reachable member stays failed",
         }
     }
@@ -74,7 +84,8 @@ impl Check for FalseFailures {
         let world = seen.world;
         let node = seen.node;
         self.reachability.observe(seen);
-        let excuse = self.verdicts.observe(seen);
+        self.outages.observe(seen);
+        let incident = self.verdicts.observe(seen);
         if let What::Started { .. } = seen.what {
             self.left.start(node, world.name(node));
         }
@@ -105,10 +116,8 @@ impl Check for FalseFailures {
             member,
         };
         // A former address has really failed.
-        if !was_down
-            && let Some(time) = self.reachability.throughout(world, node, member)
-            && world.address_of(member) == change.member.addr()
-        {
+        let is_verdict = !was_down && world.address_of(member) == change.member.addr();
+        if is_verdict && let Some(time) = self.reachability.throughout(world, node, member) {
             self.total += 1;
             world.note_symptom(symptom);
             bail!(
@@ -116,23 +125,39 @@ impl Check for FalseFailures {
                 cause()
             );
         }
-        if excuse.is_some() {
+        if incident.is_some() {
             self.counted.remove(member);
         }
-        if !self.counted.contains(member) && is_false(world, node, member, excuse) {
+        if !is_verdict {
+            return Ok(());
+        }
+        let except = self.except.as_ref();
+        let is_named =
+            except.is_some_and(|except| except.contains(node) || except.contains(member));
+        let outage = self.outages.excuse(world, node, member);
+        if outage.is_none() && !self.counted.contains(member) {
             self.counted.insert(member);
             self.total += 1;
-            if self.strict {
-                world.note_symptom(symptom);
-                let why = excuse.unwrap_or(Excuse::None).as_str();
-                bail!("node {node} marks {name} as failed, {why}: {}", cause());
-            }
         }
+        let excuse = outage.or(is_named.then_some(Excuse::Named));
+        if world.excuses(Duty::Verdict, excuse) || !self.strict || self.account.violation.is_some()
+        {
+            return Ok(());
+        }
+        let why = incident.unwrap_or(chronicle::Excuse::None).as_str();
+        let found = format!("node {node} marks {name} as failed, {why}: {}", cause());
+        if self.except.is_none() {
+            world.note_symptom(symptom);
+            return Err(found);
+        }
+        self.account
+            .add_unmet(seen.at, seen.at, found, Some(symptom));
         Ok(())
     }
 
     fn sample(&mut self, world: &World) {
         self.reachability.sample(world);
+        self.outages.sample(world);
     }
 
     fn verify(&mut self, world: &World) -> Verdict {

@@ -12,6 +12,7 @@ mod limits;
 mod member_events;
 mod messages;
 mod metrics;
+mod outages;
 mod queries;
 mod reachability;
 mod versions;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serf_core::{Answer, Instant, Name, QueryKey, QueryParams};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
-use crate::world::{Symptom, World};
+use crate::world::{Duty, Excuse, Symptom, World};
 
 /// Checks that acks and responses arrive at most once, and only from nodes that the name filter
 /// includes.
@@ -124,7 +124,12 @@ impl Check for Queries {
             let bound_by = |&node: &usize| world.is_established(node, requester, *at);
             let disturbed = world.network.is_cut() || world.network.disturbed > *at;
             let filtered = !query.params.filter_tags.is_empty();
-            if disturbed || filtered || !world.hosts.answering || !bound_by(&requester) {
+            let excuse = Excuse::first([
+                (disturbed, Excuse::NetworkChanged),
+                (filtered, Excuse::Filtered),
+                (!bound_by(&requester), Excuse::Unhealthy),
+            ]);
+            if !world.hosts.answering || world.excuses(Duty::QueryInTime, excuse) {
                 continue;
             }
             let responses = query.responded.iter();

@@ -7,7 +7,7 @@ use serf_core::{Event, Instant, Wire};
 
 use crate::check::{NetworkChange, Observation, Operation, What};
 use crate::network::Network;
-use crate::world::World;
+use crate::world::{Duty, Excuse, World};
 
 /// Network states remembered. A verdict that would need older ones is not judged.
 const MAX_HISTORY: usize = 64;
@@ -69,20 +69,51 @@ impl Reachability {
         observer: usize,
         subject: usize,
     ) -> Option<Duration> {
-        let since = self.since(world, observer, subject)?;
         let params = &world.hosts[observer].params;
         // The time that a node needs to verify a suspicion, plus the second between samples.
         let window = params.probe_interval + 2 * params.probe_timeout + Duration::from_secs(1);
-        let start = world.now() - window;
+        let excuse = self.excuse(world, observer, subject, world.now() - window);
+        (!world.excuses(Duty::Guarantee, excuse)).then_some(window)
+    }
+
+    /// Returns why the guarantee does not cover the time since `start`.
+    fn excuse(
+        &mut self,
+        world: &World,
+        observer: usize,
+        subject: usize,
+        start: Instant,
+    ) -> Option<Excuse> {
         // Plain SWIM promises nothing.
-        (params.lifeguard.suspicion && since < start).then_some(())?;
+        if !world.hosts[observer].params.lifeguard.suspicion {
+            return Some(Excuse::Uncovered);
+        }
+        if self
+            .history
+            .front()
+            .is_none_or(|(oldest, _)| *oldest >= start)
+        {
+            return Some(Excuse::NetworkChanged);
+        }
+        if self
+            .since(world, observer, subject)
+            .is_none_or(|since| since >= start)
+        {
+            let are_healthy =
+                world.hosts[observer].is_healthy() && world.hosts[subject].is_healthy();
+            return Some(if are_healthy {
+                Excuse::PoorPath
+            } else {
+                Excuse::Unhealthy
+            });
+        }
         // After a partition, thousands of nodes can judge one member. A violation is computed anew.
         let key = (subject, world.hosts.clusters.size(subject).0);
         if self.majorities.get(&key).is_none_or(|&it| it < start) {
             let since = self.majority_since(world, subject);
             self.majorities.insert(key, since);
         }
-        (self.majorities[&key] < start).then_some(window)
+        (self.majorities[&key] >= start).then_some(Excuse::Minority)
     }
 
     /// Returns since when most of its cluster has reached a node, or the far future if it does not.

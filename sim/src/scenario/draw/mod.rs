@@ -7,6 +7,7 @@ mod operations;
 mod redundancy;
 #[cfg(feature = "internal")]
 pub(super) mod services;
+mod sick;
 mod usage;
 
 use std::time::Duration;

@@ -12,6 +12,7 @@ pub(super) mod fault;
 pub(super) mod invalid;
 pub(super) mod model;
 mod naming;
+mod negligible;
 pub(super) mod parse;
 pub(super) mod plan;
 pub(super) mod tables;

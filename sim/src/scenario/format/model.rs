@@ -144,7 +144,7 @@ impl Model {
         }
         payload::validate(self, &params)?;
         effect::validate(self)?;
-        self.validate_lasting()?;
+        self.validate_expectations()?;
         size::validate(self)
     }
 

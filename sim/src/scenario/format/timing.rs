@@ -2,17 +2,27 @@
 
 use std::time::Duration;
 
+use super::fault::Fault;
 use super::model::Model;
 use crate::check::settling_time;
 
 impl Model {
-    /// Returns when the last fault ends that delays convergence.
+    /// Returns when the last fault ends that can concern the views.
     #[must_use]
     pub fn calm_from(&self) -> Duration {
+        self.end_of(|_| true)
+    }
+
+    /// Returns when the deadline for convergence begins. A negligible fault does not postpone that.
+    pub(in crate::scenario) fn converging_from(&self) -> Duration {
+        self.end_of(|fault| !self.is_negligible(fault))
+    }
+
+    fn end_of(&self, counts: impl Fn(&Fault) -> bool) -> Duration {
         let faults = self
             .faults
             .iter()
-            .filter(|fault| fault.delays_convergence());
+            .filter(|fault| fault.delays_convergence() && counts(fault));
         let faults = faults.map(|fault| fault.end(self.cluster.nodes).unwrap_or(fault.at.0));
         let work = self.work.iter();
         let work = work.filter_map(|work| work.disturbs_until(self.lasts.0));

@@ -1,13 +1,13 @@
 //! Which checks a scenario enables.
 
 use super::detection::Detection;
-use super::evidence::KeyOperations;
+use super::keys::KeyOperations;
 use super::marked::Marked;
-use super::obligations::Obligations;
+use super::missing::Missing;
 use crate::Builder;
 use crate::check::{
     Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Commands, Coordinates, Delivery,
-    FalseFailures, Freshness, KeyValues, Lifeguard, MemberEvents, Messages, Metrics, NameVotes,
+    FalseFailures, KeyValues, Lifeguard, MemberEvents, Messages, Metrics, NameVotes, Pairs,
     Queries, QueryOutcomes, Settles, Suspicions, Verification,
 };
 use crate::scenario::format::model::Model;
@@ -21,7 +21,7 @@ impl Model {
             builder = builder.without(name);
         }
         if self.expect.no_false_failure {
-            let strict = FalseFailures::none();
+            let strict = FalseFailures::expected(self.excepted());
             // It includes the rules of the standard one.
             builder = builder
                 .without(FalseFailures::default().name())
@@ -34,10 +34,18 @@ impl Model {
             builder = builder.check(Marked::at_most(most));
         }
         if let Some(bound) = self.expect.detected_within {
-            builder = builder.check(Detection::within(bound.0));
+            builder = builder.check(Detection::within(bound.0, self.excepted()));
         }
-        if let Some(obligations) = Obligations::of(&self.expect) {
-            builder = builder.check(obligations);
+        if let Some(most) = self.most_missing() {
+            builder = builder.check(Missing::at_most(most, self.excepted()));
+        }
+        if let Some(deadlines) = self.deadlines() {
+            builder = builder.check(deadlines);
+        }
+        if self.expect.pairs
+            && let Ok(params) = self.params()
+        {
+            builder = builder.check(Pairs::new(&params, self.excepted()));
         }
         let lenient = self.expect.lenient;
         let delivered = self.expect.delivered_to_all_within.filter(|_| lenient);
@@ -46,7 +54,7 @@ impl Model {
             let within = delivered.map(|it| Delivery::within(it.0));
             let delivery = within.unwrap_or_default();
             builder = builder.check(match caught_up {
-                Some(bound) => delivery.caught_up_within(bound.0),
+                Some(bound) => delivery.expecting_catch_up(bound.0, self.excepted()),
                 None => delivery,
             });
         }
@@ -61,11 +69,12 @@ impl Model {
                 None => builder,
             };
         }
-        if let Some(deadline) = self.expect.state_visible_within {
-            builder = builder.check(Freshness::within(deadline.0));
-        }
         if let Some(time) = self.expect.settles_within {
-            builder = builder.check(Settles::within(time.0));
+            // The phase of `endures` sends work of its own, and names its fault in the failure.
+            builder = builder.check(match self.expect.endures {
+                Some(_) => Settles::within(time.0),
+                None => Settles::expected(time.0, !self.expect.allow_refusals),
+            });
         }
         let has_fault = |kind| self.faults.iter().any(|it| it.kind() == kind);
         if has_fault("wall_clock") {

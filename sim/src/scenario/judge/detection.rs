@@ -15,6 +15,7 @@ use crate::world::World;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Detection {
     bound: Duration,
+    except: NodeSet,
     /// For each node, the last crash whose deadline has been judged.
     judged: Vec<Option<Instant>>,
     /// The nodes that have crashed, and have not started since.
@@ -23,9 +24,10 @@ pub(super) struct Detection {
 }
 
 impl Detection {
-    pub(in crate::scenario) fn within(bound: Duration) -> Self {
+    pub(in crate::scenario) fn within(bound: Duration, except: NodeSet) -> Self {
         Self {
             bound,
+            except,
             ..Self::default()
         }
     }
@@ -36,7 +38,7 @@ impl Detection {
         for (node, host) in world.hosts.iter().enumerate() {
             if host.state == State::Down
                 && host.starts > 0
-                && let Some(observer) = unaware(world, node)
+                && let Some(observer) = self.unaware(world, node)
             {
                 ended.missed(world, observer, node);
             }
@@ -60,13 +62,21 @@ impl Detection {
         }
     }
 
-    /// Judges an overdue crash, once.
+    /// Judges an overdue crash. A node that is unresponsive meanwhile is judged when it reads again.
     fn judge(&mut self, world: &World, node: usize, crashed: Instant) {
-        if grown(&mut self.judged, node).replace(crashed) != Some(crashed)
-            && let Some(observer) = unaware(world, node)
-        {
-            self.missed(world, observer, node);
+        if *grown(&mut self.judged, node) == Some(crashed) {
+            return;
         }
+        if let Some(observer) = self.unaware(world, node) {
+            self.missed(world, observer, node);
+        } else if world
+            .hosts
+            .iter()
+            .any(|host| host.is_up() && !host.is_responsive())
+        {
+            return;
+        }
+        self.judged[node] = Some(crashed);
     }
 
     fn missed(&mut self, world: &World, observer: usize, node: usize) {
@@ -80,25 +90,26 @@ impl Detection {
         );
         self.account.add_unmet(deadline, world.now(), what, None);
     }
-}
 
-/// Returns a member that ran when `node` crashed, and still lists it as alive. A slow processor or a
-/// drifting clock is no excuse.
-fn unaware(world: &World, node: usize) -> Option<usize> {
-    let name = world.name(node);
-    // Another node may have taken the name over.
-    if world.index_of(name) != Some(node) {
-        return None;
+    /// Returns a member that ran when `node` crashed, and still lists it as alive. A slow processor, a drifting
+    /// clock or a negligible pause is no excuse.
+    fn unaware(&self, world: &World, node: usize) -> Option<usize> {
+        let name = world.name(node);
+        // Another node may have taken the name over.
+        if world.index_of(name) != Some(node) || self.except.contains(node) {
+            return None;
+        }
+        (0..world.len()).find(|&observer| {
+            let host = &world.hosts[observer];
+            let member = world.node(observer).and_then(|it| it.member(name));
+            host.is_responsive()
+                && !self.except.contains(observer)
+                && !host.leaving
+                && !host.refused
+                && host.started <= world.hosts[node].ended
+                && member.is_some_and(|it| it.status() == Status::Alive)
+        })
     }
-    world.running().find(|&observer| {
-        let host = &world.hosts[observer];
-        let member = world.node(observer).and_then(|it| it.member(name));
-        host.is_reading()
-            && !host.leaving
-            && !host.refused
-            && host.started <= world.hosts[node].ended
-            && member.is_some_and(|it| it.status() == Status::Alive)
-    })
 }
 
 impl Check for Detection {
@@ -119,6 +130,8 @@ impl Check for Detection {
             && change.kind == MemberEventKind::Failed
             && let Some(node) = seen.world.index_of(change.member.name())
             && self.overdue(seen.world, node).is_some()
+            && !self.except.contains(seen.node)
+            && !self.except.contains(node)
         {
             self.missed(seen.world, seen.node, node);
         }

@@ -1,18 +1,22 @@
 //! Decides whether a run has met the expectations of its scenario.
 //!
 //! - `checks`: which checks the expectations add to a world
-//! - `detection`, `marked`, `obligations`: the checks of single expectations
-//! - `evidence`: whether each of those is met, violated or undecided
+//! - `deadlines`, `detection`, `keys`, `marked`, `missing`: the checks of single expectations
+//! - `evidence`: whether each expectation is met, violated or undecided
 //! - `lasting`, `sides`: the expectations about the time while a network fault lasts
-//! - `outcome`: the verdict at the end of a run
+//! - `outcome`: the expectations about the end of a run
+//! - `verdict`: the verdict on a run, from those on its expectations
 //! - `required`: the list of requirements and their results, for reports
 
 mod checks;
+mod deadlines;
 mod detection;
-mod evidence;
+pub(super) mod evidence;
+mod keys;
 mod lasting;
 mod marked;
-mod obligations;
+mod missing;
 mod outcome;
 pub(super) mod required;
 mod sides;
+pub(super) mod verdict;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::evidence::{first_violation, listed};
+use super::evidence::{Evidence, convergence, listed};
 use crate::Failure;
 use crate::hosts::State;
 use crate::scenario::format::model::Model;
@@ -11,6 +11,9 @@ use crate::scenario::report::{Report, WRONG_VIEWS};
 use crate::world::{Truth, World};
 
 pub(super) const ONE_CLUSTER: &str = "nodes that can reach each other are one cluster in the end";
+
+/// Its key among the verdicts.
+pub(super) const AGREEMENT: &str = "agreement";
 
 /// For how long a node that has just started may still be alone.
 const JOINING: Duration = Duration::from_secs(30);
@@ -41,48 +44,74 @@ impl Model {
             .then(|| format!("there are {count} clusters with no address of each other: {listed}"))
     }
 
-    pub(in crate::scenario) fn judge(&self, world: &World, report: &Report) -> Result<(), Failure> {
-        let evidence = self.evidence(world, report);
-        first_violation(world, &evidence).map_or(Ok(()), Err)?;
-        let expect = &self.expect;
-        let count = |what| report.tally(what).unwrap_or(0);
-        let fail = |expected: &str, found: String| Err(world.failure(expected, found));
-        if count(WRONG_VIEWS) > 0
-            && let Some(split) = self.split(world)
-        {
-            return fail(ONE_CLUSTER, split);
-        }
+    /// Returns the evidence for `converged_within`. `unconverged` is the violation that the phases have found.
+    pub(super) fn convergence_evidence(
+        &self,
+        world: &World,
+        report: &Report,
+        unconverged: Option<Failure>,
+        is_complete: bool,
+    ) -> Option<Evidence> {
+        const KEY: &str = "converged_within";
+        let bound = self.expect.converged_within?.0;
+        let mut evidence = Evidence::new(KEY, convergence(bound), "views to compare");
         // On lossy links, or next to an unhealthy node, a view can be wrong at any moment.
         let healthy = world.hosts.iter().all(|it| it.is_healthy() || !it.is_up());
-        let reliable = world.network.is_usable(&world.params) && world.network.is_lossless();
-        if expect.converged_within.is_some() && count(WRONG_VIEWS) > 0 && healthy && reliable {
-            return fail(
-                "all views still agree at the end",
-                world.views().to_string(),
-            );
+        let network = world.network.significant();
+        let reliable = network.is_usable(&world.params) && network.is_lossless();
+        let is_wrong = report.tally(WRONG_VIEWS) > Some(0) && healthy && reliable;
+        let has_views = world.hosts.iter().any(|host| host.is_responsive());
+        if let Some(Failure { at, found, .. }) = unconverged {
+            evidence.account.add_unmet(at, at, found, None);
+        } else if is_complete && is_wrong && self.split(world).is_none() {
+            let expected = "all views still agree at the end".to_owned();
+            evidence = Evidence::once(world, KEY, expected, Some(world.views().to_string()));
+        } else if self.network.loss.0 >= 1.0 && world.len() > 1 {
+            let why = "the scenario's network passes nothing, so convergence is undecided";
+            evidence.why_untested = Some(why.to_owned());
+        // An audit has drawn its faults and its deadline, so that is no user's expectation.
+        } else if !has_views && !self.expect.audit {
+            let why =
+                "all nodes are down, paused or blocked at the end, so convergence is undecided";
+            evidence.why_untested = Some(why.to_owned());
+        } else {
+            evidence.account.met = 1;
         }
-        let sent = report.bytes_per_node_per_second;
-        if let Some(limit) = expect.most_bytes(report.nodes).filter(|&it| sent > it) {
+        Some(evidence)
+    }
+
+    /// Returns the evidence for the expectations about the end of a complete run.
+    pub(super) fn final_evidence(&self, world: &World, report: &Report) -> Vec<Evidence> {
+        let expect = &self.expect;
+        let split = (report.tally(WRONG_VIEWS) > Some(0)).then(|| self.split(world));
+        let mut all = vec![Evidence::once(
+            world,
+            AGREEMENT,
+            ONE_CLUSTER.to_owned(),
+            split.flatten(),
+        )];
+        if let Some(limit) = expect.most_bytes(report.nodes) {
+            let sent = report.bytes_per_node_per_second;
             let expected = format!("a node sends {limit:.0} bytes per second at most");
             let busiest = (0..world.len()).max_by_key(|&it| world.usage(it).bytes_sent());
             let busiest = world.name(busiest.unwrap_or(0));
             let found = format!("it sent {sent:.0} on average, and {busiest} sent the most");
-            return fail(&expected, found);
+            let found = (sent > limit).then_some(found);
+            all.push(Evidence::once(
+                world,
+                "bytes_per_node_per_second",
+                expected,
+                found,
+            ));
         }
-        let down = world.len() - world.running().count();
-        if let Some(expected) = expect.down_at_end.filter(|&it| it != down) {
-            let expected = format!("{expected} nodes do not run at the end");
+        if let Some(expected) = expect.down_at_end {
             let stopped = (0..world.len()).filter(|&it| world.state(it) != State::Running);
+            let down = stopped.clone().count();
             let names = listed(stopped.map(|it| world.name(it)));
-            return fail(&expected, format!("{down} do not: {names}"));
+            let found = (down != expected).then(|| format!("{down} do not: {names}"));
+            let expected = format!("{expected} nodes do not run at the end");
+            all.push(Evidence::once(world, "down_at_end", expected, found));
         }
-        let has_views = world.hosts.iter().any(|host| host.is_reading());
-        // An audit has drawn its faults and its deadline, so that is no user's expectation.
-        if expect.converged_within.is_some() && !expect.audit && !has_views {
-            let found =
-                "all nodes are down, paused or blocked at the end, so convergence is undecided";
-            return fail("there are views to compare", found.to_owned());
-        }
-        self.require_evidence(world, &evidence)
+        all
     }
 }

@@ -2,9 +2,12 @@
 
 use std::fmt::Display;
 
-use super::obligations::{EXCUSED_EVENTS, EXCUSED_QUERIES, EXEMPT_EVENTS, EXEMPT_QUERIES};
-use super::outcome::ONE_CLUSTER;
-use crate::check::Freshness;
+use super::deadlines::{EVENTS, Names, QUERIES, WRITES};
+use super::evidence::PAIRS_JUDGED;
+use super::missing::Missing;
+use super::outcome::{AGREEMENT, ONE_CLUSTER};
+use super::verdict::{CHECKS, COMPLETE};
+use crate::check::Pairs;
 use crate::scenario::format::fault::Fault;
 use crate::scenario::format::model::Model;
 use crate::scenario::format::tables::expect::Standard;
@@ -53,13 +56,13 @@ impl Model {
             .collect()
     }
 
-    /// Returns each requirement of a successful run, with its result.
+    /// Returns each requirement of a run, with its result.
     #[must_use]
     pub fn required(&self, report: &Report) -> Vec<Required> {
         let mut all = Vec::new();
-        let mut add = |what: &str, found: &dyn Display| {
+        let mut add = |key: &str, what: &str, found: &dyn Display| {
             let what = what.to_owned();
-            let found = found.to_string();
+            let found = unmet(report, key).map_or_else(|| found.to_string(), str::to_owned);
             all.push(Required { what, found });
         };
         let expect = &self.expect;
@@ -68,14 +71,15 @@ impl Model {
         let judged = |what| format!("{} judged", count(what));
         let exempt = |what| match count(what) {
             0 => String::new(),
-            some => format!("; {some} more had an unhealthy or isolated sender"),
+            some => format!("; {some} more bound no other node"),
         };
         let excused = |what| match count(what) {
             0 => String::new(),
             some => format!(
-                "; {some} of them missed it at a node that a fault or a recent start excuses"
+                "; {some} of them missed it at a node that is excepted, or had an outage or a recent start"
             ),
         };
+        let unjudged = |names: &Names| excused(names.excused) + &exempt(names.exempt);
         let slowest =
             |times: &[f64]| format!("{}, after {:.2} s at most", times.len(), most(times));
         if let Some(bound) = expect.converged_within {
@@ -86,6 +90,7 @@ impl Model {
                 again => format!("after {after:.2} s, and wrong again for {again} s later"),
             };
             add(
+                "converged_within",
                 &format!("all views agree within {bound} of the last fault"),
                 &found,
             );
@@ -94,54 +99,72 @@ impl Model {
             let what = "no healthy, reachable node is marked as failed";
             let found = match count("running nodes taken for failed") {
                 0 => "none was".to_owned(),
-                others => format!("none was, but {others} paused, slow or unreachable ones were"),
+                others => format!("none was, but {others} that had an outage or are excepted were"),
             };
-            add(what, &found);
+            add("no_false_failure", what, &found);
         }
         if let Some(bound) = self.expect.taken_for_failed {
             let what = format!("at most {bound} running nodes are taken for failed");
-            add(&what, &count("running nodes taken for failed"));
+            add(
+                "taken_for_failed",
+                &what,
+                &count("running nodes taken for failed"),
+            );
+        }
+        if let Some(most) = self.most_missing() {
+            let found = format!("{} at most", count(Missing::PEAK));
+            add("missing_at_once", &Missing::requirement(most), &found);
         }
         if let Some(bound) = self.expect.state_visible_within {
             let what = format!("key-value writes are visible at all nodes within {bound}");
-            add(&what, &count(Freshness::JUDGED));
+            add(
+                WRITES.key,
+                &what,
+                &(judged(WRITES.judged) + &unjudged(&WRITES)),
+            );
         }
         if let Some(bound) = expect.delivered_to_all_within {
             let what = format!("user events reach all healthy connected nodes within {bound}");
             add(
+                EVENTS.key,
                 &what,
-                &(judged("events held to the deadline")
-                    + &excused(EXCUSED_EVENTS)
-                    + &exempt(EXEMPT_EVENTS)),
+                &(judged(EVENTS.judged) + &unjudged(&EVENTS)),
             );
         }
         if let Some(bound) = expect.caught_up_within {
             let what = format!("returning nodes catch up on events within {bound}");
-            add(&what, &judged("returns judged"));
+            add("caught_up_within", &what, &judged("returns judged"));
         }
         if let Some(bound) = expect.answered_by_all_within {
             let what = format!("queries are answered by all within {bound}");
             add(
+                QUERIES.key,
                 &what,
-                &(slowest(&report.answered_after)
-                    + &excused(EXCUSED_QUERIES)
-                    + &exempt(EXEMPT_QUERIES)),
+                &(slowest(&report.answered_after) + &unjudged(&QUERIES)),
             );
         }
         if let Some(bound) = expect.detected_within {
             let what = format!("crashes are noticed within {bound}");
-            add(&what, &slowest(&report.noticed_last));
+            add("detected_within", &what, &slowest(&report.noticed_last));
         }
         if expect.keys_done_by_all {
-            add("key operations are done by all", &"passed");
+            add(
+                "keys_done_by_all",
+                "key operations are done by all",
+                &"passed",
+            );
+        }
+        if expect.pairs {
+            add("pairs", Pairs::NAME, &judged(PAIRS_JUDGED));
         }
         if let Some(down) = expect.down_at_end {
             let what = format!("{down} of {} nodes do not run at the end", report.nodes);
-            add(&what, &"passed");
+            add("down_at_end", &what, &"passed");
         }
         if let Some(limit) = expect.most_bytes(report.nodes) {
             let what = format!("a node sends {limit:.0} bytes per second at most");
             add(
+                "bytes_per_node_per_second",
                 &what,
                 &format!("{:.0} on average", report.bytes_per_node_per_second),
             );
@@ -151,14 +174,15 @@ impl Model {
                 0 => "all views agree".to_owned(),
                 wrong => format!("{wrong} views are still wrong"),
             };
-            add(ONE_CLUSTER, &found);
+            add(AGREEMENT, ONE_CLUSTER, &found);
         }
-        for (what, found) in self.lasting_requirements(report) {
-            add(&what, &found);
+        for [key, what, found] in self.lasting_requirements(report) {
+            add(&key, &what, &found);
         }
         if self.expect.recovers {
             let what = "the cluster recovers, and then handles fresh work";
             add(
+                "recovers",
                 what,
                 &format!("after {} interventions", count(INTERVENTIONS)),
             );
@@ -166,14 +190,37 @@ impl Model {
         if self.expect.audit {
             let what =
                 "counters, events and timeouts are exact, and a calm cluster needs no fallback";
-            add(what, &format!("{} s were calm", count("calm seconds")));
+            add(
+                "audit",
+                what,
+                &format!("{} s were calm", count("calm seconds")),
+            );
         }
         let found = match expect.unchecked.len() {
             0 => "found nothing wrong".to_owned(),
             off => format!("found nothing wrong; {off} are switched off"),
         };
         let checks = Standard::ALL.len() - expect.unchecked.len();
-        add(&format!("the {checks} checks that watch every run"), &found);
+        add(
+            CHECKS,
+            &format!("the {checks} checks that watch every run"),
+            &found,
+        );
         all
+    }
+}
+
+/// Returns the verdict on the expectation with this key, unless the run has met it.
+fn unmet(report: &Report, key: &str) -> Option<&'static str> {
+    let verdicts = report.checks.get(Report::VERDICTS);
+    let has = |what: &str| verdicts.is_some_and(|verdicts| verdicts.contains_key(what));
+    if report.held() {
+        None
+    } else if has(&format!("{key} violated")) {
+        Some("VIOLATED")
+    } else if has(&format!("{key} undecided")) {
+        Some("UNDECIDED")
+    } else {
+        (!has(COMPLETE)).then_some("undecided, because the run ended early")
     }
 }

@@ -10,6 +10,7 @@ use crate::scenario::report::impact::{Figures, Impact, Side};
 /// A limit on one figure.
 pub(in crate::scenario) struct Bound<'a> {
     entry: &'a SideBounds,
+    pub(super) key: &'static str,
     /// What it requires of a side.
     what: String,
     limit: Limit,
@@ -37,12 +38,14 @@ pub(in crate::scenario) struct Worst {
 impl SideBounds {
     pub(in crate::scenario) fn bounds(&self) -> Vec<Bound<'_>> {
         let mut bounds = Vec::new();
-        let mut add = |what: &str,
+        let mut add = |key,
+                       what: &str,
                        subject,
                        limit: Option<Limit>,
                        figure: fn(&Figures, f64) -> Option<f64>| {
             bounds.extend(limit.map(|limit| Bound {
                 entry: self,
+                key,
                 what: format!("{what} {}", limit.describe()),
                 limit,
                 subject,
@@ -53,18 +56,21 @@ impl SideBounds {
             .quantile
             .map_or(String::new(), |share| format!("{} of ", percent(share.0)));
         add(
+            "flaps",
             "flaps per node and minute are",
             Subject::FalseFailures,
             self.flaps.map(Limit::MostCount),
             |side, _| Some(side.flaps),
         );
         add(
+            "failures",
             "failures of reachable members per node are",
             Subject::FalseFailures,
             self.failures.map(Limit::MostCount),
             |side, _| Some(side.failures),
         );
         add(
+            "noticed_within",
             "the partition is noticed",
             Subject::Other,
             self.noticed_within.map(Limit::MostTimeToNotice),
@@ -74,30 +80,35 @@ impl SideBounds {
             },
         );
         add(
+            "asked",
             "queries reach",
             Subject::Work(WorkKind::Query),
             self.asked.map(Limit::LeastShare),
             |side, _| side.asked,
         );
         add(
+            "replied",
             "responses come from",
             Subject::Work(WorkKind::Response),
             self.replied.map(Limit::LeastShare),
             |side, _| side.replied,
         );
         add(
+            "events_within",
             &format!("{part}events arrive"),
             Subject::Work(WorkKind::Event),
             self.events_within.map(Limit::MostTime),
             |side, share| side.events.quantile(share),
         );
         add(
+            "writes_within",
             &format!("{part}writes arrive"),
             Subject::Work(WorkKind::Write),
             self.writes_within.map(Limit::MostTime),
             |side, share| side.writes.quantile(share),
         );
         add(
+            "messages_within",
             &format!("{part}messages are acknowledged"),
             Subject::Work(WorkKind::Message),
             self.messages_within.map(Limit::MostTime),

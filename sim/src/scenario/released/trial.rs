@@ -29,8 +29,7 @@ pub struct Trial {
     /// `expect.taken_for_failed`: how often running nodes may be marked as failed, for any reason.
     /// A node that recovers and fails again counts twice.
     pub taken_for_failed: Option<u64>,
-    /// `expect.state_visible_within`: the deadline for key-value writes; see
-    /// [`Freshness`](crate::check::Freshness).
+    /// `expect.state_visible_within`: the deadline for key-value writes.
     pub state_visible_within: Option<Span>,
     /// `expect.audit`: whether to add the checks [`Calm`](crate::check::Calm),
     /// [`Commands`](crate::check::Commands), [`Coordinates`](crate::check::Coordinates),
@@ -264,7 +263,7 @@ impl Trial {
         self.model().missed(report)
     }
 
-    /// Returns each requirement of a successful run, with its result.
+    /// Returns each requirement of a run, with its result.
     #[must_use]
     pub fn required(&self, report: &Report) -> Vec<Required> {
         self.model().required(report)

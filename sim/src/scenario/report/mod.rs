@@ -1,10 +1,12 @@
 //! What a run measures, and the [`Report`] that holds it. Nothing here decides whether a run passes.
 //!
 //! - `recorder`, `reach`, `coverage`: record detections, the spread of events, and the features used
+//! - `fates`: records what becomes of queries, writes and messages
 //! - `impact`: records what each side of a network fault experiences
 //! - `statistics`: the figures that summaries and baselines use
 
 pub(super) mod coverage;
+pub(super) mod fates;
 pub(super) mod impact;
 pub(super) mod reach;
 pub(super) mod recorder;
@@ -85,6 +87,18 @@ impl From<Failure> for Wrong {
 }
 
 impl Report {
+    /// The table of [`Report::checks`] that counts obligations by their kind, and the excused ones as `KIND: EXCUSE`.
+    pub const EXCUSES: &str = "obligations and their excuses";
+
+    /// The table of a failed run that has `KEY violated` or `KEY undecided` for each expectation that was not met.
+    pub const VERDICTS: &str = "expectations that were not met";
+
+    /// Sets a counter of a check.
+    pub(super) fn set(&mut self, check: &str, what: &str, count: u64) {
+        let table = self.checks.entry(check.to_owned()).or_default();
+        table.insert(what.to_owned(), count);
+    }
+
     /// Returns `true` if the run completed without a failure.
     #[must_use]
     pub fn held(&self) -> bool {

@@ -2,6 +2,7 @@
 //!
 //! Summaries, pages and baselines all come from this table, so the gate judges every statistic that they show.
 
+use super::fates::{MESSAGES, QUERIES, WRITES};
 use super::impact::{Impact, worst};
 use super::{INTERVENTIONS, Report, WRONG_AGAIN, WRONG_VIEWS, quantile};
 
@@ -72,6 +73,8 @@ enum Source {
     Tally,
     /// This figure of the worst side of the network faults.
     Side(&'static str),
+    /// This latency of queries, writes or messages.
+    Latency(&'static str),
     Computed(fn(&Report) -> Option<f64>),
 }
 
@@ -130,6 +133,42 @@ const TOTALS: &[(&str, Source, Judging)] = &[
     ),
     (Impact::FLAPS, Source::Tally, Judging::COUNT),
     ("events refused", Source::Tally, Judging::COUNT),
+    (QUERIES.lost, Source::Tally, Judging::COUNT),
+    (QUERIES.refused, Source::Tally, Judging::COUNT),
+    (
+        "typical query latency [s]",
+        Source::Latency(QUERIES.median),
+        Judging::LATENCY,
+    ),
+    (
+        "longest query latency [s]",
+        Source::Latency(QUERIES.longest),
+        Judging::LATENCY.erratic(),
+    ),
+    (WRITES.lost, Source::Tally, Judging::COUNT),
+    (WRITES.refused, Source::Tally, Judging::COUNT),
+    (
+        "typical write latency [s]",
+        Source::Latency(WRITES.median),
+        Judging::LATENCY,
+    ),
+    (
+        "longest write latency [s]",
+        Source::Latency(WRITES.longest),
+        Judging::LATENCY.erratic(),
+    ),
+    (MESSAGES.lost, Source::Tally, Judging::COUNT),
+    (MESSAGES.refused, Source::Tally, Judging::COUNT),
+    (
+        "typical message latency [s]",
+        Source::Latency(MESSAGES.median),
+        Judging::LATENCY,
+    ),
+    (
+        "longest message latency [s]",
+        Source::Latency(MESSAGES.longest),
+        Judging::LATENCY.erratic(),
+    ),
     (INTERVENTIONS, Source::Tally, Judging::COUNT),
     (WRONG_VIEWS, Source::Tally, Judging::COUNT),
     (
@@ -197,6 +236,7 @@ impl Report {
             let value = match source {
                 Source::Tally => self.tally(name)? as f64,
                 Source::Side(figure) => self.worst_side(figure)?,
+                Source::Latency(name) => self.latency(name)?,
                 Source::Computed(compute) => compute(self)?,
             };
             Some((*name, value))

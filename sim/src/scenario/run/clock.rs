@@ -6,6 +6,7 @@ use serf_core::Instant;
 
 use super::endure::Clock;
 use crate::Failure;
+use crate::scenario::judge::evidence::convergence;
 use crate::scenario::report::{Report, WRONG_AGAIN, count};
 use crate::world::{Truth, World};
 
@@ -117,8 +118,12 @@ impl Run<'_> {
     }
 
     /// Runs until `end`. Views that become wrong again have `bound` to agree, even beyond the end. All relapses
-    /// share that time, or a cluster that flaps for ever would pass.
-    pub(super) fn stay_converged(&mut self, end: Duration, bound: Duration) -> Result<(), Failure> {
+    /// share that time, or a cluster that flaps for ever would pass. Returns the violation of that.
+    pub(super) fn stay_converged(
+        &mut self,
+        end: Duration,
+        bound: Duration,
+    ) -> Result<Option<Failure>, Failure> {
         let mut wrong_since = None;
         let mut left = bound;
         while (self.passed() < end || wrong_since.is_some()) && !self.report.stopped {
@@ -136,15 +141,14 @@ impl Run<'_> {
                     left = left.saturating_sub(self.passed() - since);
                 }
             } else if *wrong_since.get_or_insert(self.passed()) + left <= self.passed() {
-                let expected = format!("all views agree within {bound:?} of the last fault");
                 let found = format!(
                     "they had agreed, but have been wrong again for {bound:?}: {}",
                     self.world.views()
                 );
-                return Err(self.world.failure(&expected, found));
+                return Ok(Some(self.world.failure(&convergence(bound), found)));
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Returns the seconds until all views agree, or `None` if they do not within `limit`.

@@ -17,7 +17,7 @@ use crate::scenario::format::plan::Plan;
 use crate::scenario::format::tables::shape::{Shape, pick};
 use crate::scenario::format::values::units::Span;
 use crate::scenario::report::{Report, count};
-use crate::world::Truth;
+use crate::world::{Duty, Excuse, Truth};
 use crate::{Failure, Op, World};
 
 /// How often fresh work is sent.
@@ -60,15 +60,15 @@ impl Model {
         clock: &mut dyn Clock,
     ) -> Result<(), Failure> {
         let (world, report) = clock.parts();
-        let mut fault = match LastingFault::start(self, shape, world) {
-            Ok(fault) => fault,
-            // Random scenarios draw clusters that the guarantee does not cover.
-            Err(_) if self.expect.audit => {
-                *count(report, "lasting faults left out") += 1;
-                return Ok(());
-            }
-            Err(reason) => return Err(world.failure("there are lasting faults", reason.to_owned())),
-        };
+        let started = LastingFault::start(self, shape, world);
+        // Random scenarios draw clusters that the guarantee does not cover.
+        let is_left_out = started.is_err() && self.expect.audit;
+        if world.excuses(Duty::LastingFault, is_left_out.then_some(Excuse::Uncovered)) {
+            *count(report, "lasting faults left out") += 1;
+            return Ok(());
+        }
+        let mut fault = started
+            .map_err(|reason| world.failure("there are lasting faults", reason.to_owned()))?;
         fault
             .run(clock)
             .map_err(|failure| fault.explain("during", failure))?;

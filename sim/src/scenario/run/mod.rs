@@ -21,9 +21,11 @@ use crate::Failure;
 use crate::check::Check;
 use crate::hosts::Usage;
 use crate::scenario::format::model::Model;
+use crate::scenario::format::tables::expect::Standard;
+use crate::scenario::judge::verdict::Ending;
 use crate::scenario::report::Report;
-use crate::world::World;
 use crate::world::hosting::Application;
+use crate::world::{Duty, Excuse, World};
 
 impl Model {
     /// Runs the scenario until it ends or fails.
@@ -80,18 +82,15 @@ impl Model {
             }
         };
         let mut joining = Usage::default();
-        let mut ended = self.play(&mut world, &mut report, &mut joining, watch);
+        let mut ending = Ending::default();
+        for check in Standard::ALL {
+            let is_off = self.expect.unchecked.contains(check);
+            world.excuses(Duty::Check, is_off.then_some(Excuse::Unchecked));
+        }
+        let played = self.play(&mut world, &mut report, &mut joining, &mut ending, watch);
+        ending.fatal = played.err();
         fill(&mut report, &world, joining);
-        ended = ended.map_err(|last| self.first_failure(&world, &report, last));
-        if ended.is_ok() && !report.stopped {
-            ended = self
-                .judge_lasting(&world, &report)
-                .and_then(|()| self.judge(&world, &report));
-        }
-        report.failure = ended.err().map(Into::into);
-        if let Some(wrong) = &mut report.failure {
-            wrong.found = self.with_names(&wrong.found);
-        }
+        self.conclude(&world, &mut report, ending);
         (report, world)
     }
 }

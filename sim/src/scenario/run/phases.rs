@@ -9,8 +9,11 @@ use crate::Failure;
 use crate::check::settling_time;
 use crate::hosts::Usage;
 use crate::scenario::format::model::Model;
+use crate::scenario::format::tables::expect::Expect;
+use crate::scenario::judge::evidence::convergence;
+use crate::scenario::judge::verdict::Ending;
 use crate::scenario::report::{Report, WRONG_AGAIN, count};
-use crate::world::World;
+use crate::world::{Duty, Excuse, World};
 
 /// Nodes join within this time, plus the settling time, or the run has failed.
 const JOINING: Duration = Duration::from_secs(60);
@@ -31,6 +34,7 @@ impl Model {
         world: &mut World,
         report: &mut Report,
         joining: &mut Usage,
+        ending: &mut Ending,
         watch: &mut dyn FnMut(Progress) -> bool,
     ) -> Result<(), Failure> {
         let total = self.lasts.0.max(self.calm_from());
@@ -58,7 +62,7 @@ impl Model {
 
         // Faults. They are over once uplinks have drained and leaves have ended.
         run.world.run_for(Duration::ZERO)?;
-        run.until(self.calm_from())?;
+        run.until(self.converging_from())?;
         let leaves = |it: &World| it.awaits_a_stop() || it.hosts.iter().any(|host| host.leaving);
         // An uplink that stays narrow may never drain, so only an audit waits for later traffic too.
         let drained = run.world.network.busy_until();
@@ -90,38 +94,56 @@ impl Model {
         if run.report.converged_after.is_some() {
             *count(run.report, WRONG_AGAIN) = 0;
         } else if let Some(bound) = bound.filter(|_| !run.report.stopped) {
-            let expected = format!("all views agree within {bound:?} of the last fault");
             let split = self
                 .split(run.world)
                 .map(|it| it + "; ")
                 .unwrap_or_default();
             failure = Some(
                 run.world
-                    .failure(&expected, format!("{split}{}", run.world.views())),
+                    .failure(&convergence(bound), format!("{split}{}", run.world.views())),
             );
         }
-        if !self.expect.recovers {
-            failure.map_or(Ok(()), Err)?;
-            return match bound {
-                Some(bound) => run.stay_converged(total, bound),
-                None => run.until(total),
+        let healing = self
+            .busy_until()
+            .max(self.calm_from())
+            .max(calm + BEFORE_HEALING);
+        let end = if self.expect.recovers { healing } else { total };
+        let is_drawn = self.expect.recovers && self.expect.audit;
+        match bound.filter(|_| !is_drawn) {
+            Some(_) if failure.is_some() => ending.unconverged = failure.take(),
+            Some(bound) => ending.unconverged = run.stay_converged(end, bound)?,
+            None => run.until(end)?,
+        }
+        if ending.unconverged.is_some() {
+            ending.is_cut_short = self.expect.recovers || self.expects_only_convergence();
+            return if ending.is_cut_short {
+                Ok(())
+            } else {
+                run.until(total)
             };
+        }
+        if !self.expect.recovers {
+            return Ok(());
         }
 
         // The heal step. An audit, such as a random scenario, can have faults from which no cluster
         // recovers by itself. If it did not converge, it is excused by an intervention, or by a replayed
         // datagram that may have done the same at the last moment.
-        let healing = self.busy_until().max(calm + BEFORE_HEALING);
-        match bound.filter(|_| !self.expect.audit) {
-            Some(bound) => {
-                failure.take().map_or(Ok(()), Err)?;
-                run.stay_converged(healing, bound)?;
-            }
-            None => run.until(healing)?,
-        }
         let intervened = heal(run.world, self.network.link(), run.report);
-        let is_excused = intervened || run.world.faults().replayed_datagrams > 0;
-        failure.filter(|_| !is_excused).map_or(Ok(()), Err)?;
+        if let Some(bound) = bound {
+            let is_late = run.report.converged_after > Some(bound.as_secs_f64());
+            let excuse = Excuse::first([
+                (failure.is_some() && intervened, Excuse::Intervention),
+                (
+                    failure.is_some() && run.world.faults().replayed_datagrams > 0,
+                    Excuse::Replay,
+                ),
+                (is_late, Excuse::Saturation),
+            ]);
+            if !run.world.excuses(Duty::Convergence, excuse) {
+                failure.map_or(Ok(()), Err)?;
+            }
+        }
         let settling = run.world.settling_time().or(bound).unwrap_or(JOINING);
         run.until(total.max(run.passed() + settling + TAIL))?;
         // An intervention changes what nodes know, and may cost two groups their last link.
@@ -140,6 +162,15 @@ impl Model {
             true => Ok(()),
             false => fresh_work::run(run.world, joining_time(run.world), self.expect.audit),
         }
+    }
+
+    fn expects_only_convergence(&self) -> bool {
+        let only = Expect {
+            converged_within: self.expect.converged_within,
+            unchecked: self.expect.unchecked.clone(),
+            ..Expect::default()
+        };
+        self.expect == only
     }
 }
 

@@ -47,6 +47,6 @@ pub(super) fn fill(report: &mut Report, world: &World, joining: Usage) {
     if let Some(queries) = world.find_check::<Queries>() {
         report.answered_after = seconds(queries.latencies().to_vec());
     }
-    report.add_obligations(world);
+    report.add_fates(world);
     report.add_worst_side(world);
 }

@@ -7,7 +7,9 @@ use serf_core::tags;
 use crate::check::Check;
 use crate::scenario::format::model::Model;
 use crate::scenario::format::plan::{Plan, draws};
+use crate::scenario::format::tables::preset::Preset;
 use crate::scenario::format::values::keys;
+use crate::scenario::report::fates::Fates;
 use crate::scenario::report::reach::Reach;
 use crate::scenario::report::recorder::Recorder;
 use crate::world::hosting::Application;
@@ -40,6 +42,14 @@ impl Model {
             .stream_chunk(self.network.stream_chunk())
             .check(Recorder::default())
             .check(Reach::default());
+        // Random scenarios differ in their work, so its figures would compare nothing.
+        let is_random = self.expect.audit && self.expect.lenient;
+        let mut work = self.work.iter();
+        let has_other_work =
+            self.has_queries() || work.any(|it| it.state.is_some() || it.message.is_some());
+        if has_other_work && !is_random {
+            builder = builder.check(Fates::default());
+        }
         builder = self.with_checks(builder);
         for check in checks {
             builder = builder.boxed_check(check);
@@ -47,6 +57,7 @@ impl Model {
         let mut world = builder.build();
         for node in 0..self.cluster.nodes {
             world.add();
+            world.hosts[node].models_hashicorp = self.config.preset == Some(Preset::Hashicorp);
             if let Some(ring) = keys::ring(&self.cluster.keys) {
                 world.set_keyring(node, ring);
             }
@@ -144,8 +155,10 @@ impl Model {
     pub(in crate::scenario) fn plan(&self, world: &mut World, seed: u64) {
         for fault in &self.faults {
             let rng = &mut draws(seed, fault);
+            world.is_negligible = self.is_negligible(fault);
             fault.plan(&mut Plan::of(fault, world, &self.network, rng));
         }
+        world.is_negligible = false;
         for work in &self.work {
             work.plan(world, self.lasts.0, &mut draws(seed, work));
         }

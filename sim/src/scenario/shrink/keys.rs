@@ -9,7 +9,7 @@ use toml::de::{DeTable, DeValue, ValueDeserializer};
 use crate::scenario::format::model::Model;
 
 /// The keys that stay. Without one of them a fault or work would last longer, or a run be judged by more.
-const KEPT: [&str; 8] = [
+const KEPT: [&str; 10] = [
     "about",
     "seed",
     "for",
@@ -17,6 +17,8 @@ const KEPT: [&str; 8] = [
     "recur",
     "expect",
     "lenient",
+    "except",
+    "allow_refusals",
     "unchecked",
 ];
 

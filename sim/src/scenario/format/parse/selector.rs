@@ -27,7 +27,7 @@ const TABLES: [&str; 7] = [
 ];
 
 /// The keys whose value is a node, or a selection of nodes.
-const KEYS: [&str; 11] = [
+const KEYS: [&str; 12] = [
     "nodes",
     "side",
     "other",
@@ -39,6 +39,7 @@ const KEYS: [&str; 11] = [
     "snapshots",
     "refuse",
     "filter_nodes",
+    "except",
 ];
 
 /// How many names or values an error suggests.

@@ -5,9 +5,11 @@ use serde::{Deserialize, Serialize};
 use super::shape::Shape;
 use super::sides::SideBounds;
 pub use crate::check::standard::Standard;
+use crate::node_set::NodeSet;
 use crate::scenario::format::invalid::Invalid;
 use crate::scenario::format::is_default;
 use crate::scenario::format::model::Model;
+use crate::scenario::format::values::nodes::{Nodes, Part};
 use crate::scenario::format::values::units::Span;
 
 /// Expectations in addition to the standard [checks](crate::check).
@@ -53,7 +55,9 @@ pub struct Expect {
     /// How often running nodes may be marked as failed, for any reason. A node that recovers and fails
     /// again counts twice.
     pub taken_for_failed: Option<u64>,
-    /// The deadline for key-value writes; see [`Freshness`](crate::check::Freshness).
+    /// The most members that any view may lack at one moment, for any reason.
+    pub missing_at_once: Option<Part>,
+    /// The deadline for key-value writes. A partition does not postpone it.
     pub state_visible_within: Option<Span>,
     /// The time after which views must be stable, and all work must arrive, while a network fault lasts.
     pub settles_within: Option<Span>,
@@ -62,6 +66,14 @@ pub struct Expect {
     /// Limits on what each side of a network fault experiences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sides: Vec<SideBounds>,
+    /// Whether healthy nodes with a good path must keep the deadlines of a calm cluster during any fault elsewhere.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub pairs: bool,
+    /// The nodes that the deadlines, `no_false_failure`, `missing_at_once` and `pairs` do not cover.
+    pub except: Option<Nodes>,
+    /// Whether work that its sender refuses is exempt from the deadlines.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub allow_refusals: bool,
     /// Whether to add the checks of counters, events and timeouts.
     #[serde(default, skip_serializing_if = "is_default")]
     pub audit: bool,
@@ -89,8 +101,22 @@ impl Expect {
 }
 
 impl Model {
-    /// Checks the expectations about the time while a network fault lasts.
-    pub(in crate::scenario) fn validate_lasting(&self) -> Result<(), Invalid> {
+    /// Returns the nodes of `expect.except`.
+    pub(in crate::scenario) fn excepted(&self) -> NodeSet {
+        let except = self.expect.except.as_ref();
+        let nodes = except.and_then(|nodes| nodes.fixed(self.cluster.nodes));
+        nodes.into_iter().flatten().collect()
+    }
+
+    pub(in crate::scenario) fn validate_expectations(&self) -> Result<(), Invalid> {
+        let count = self.cluster.nodes;
+        if let Some(nodes) = &self.expect.except {
+            nodes.validate("expect.except", count)?;
+            if nodes.is_drawn() || nodes.len(count) == count {
+                let accepted = "a fixed set of some of the nodes";
+                return Err(Invalid::new("expect.except", nodes, accepted));
+            }
+        }
         if self.expect.endures.is_some() && !self.expect.recovers {
             return Err(Invalid(
                 "expect.endures requires `expect.recovers = true`".to_owned(),

@@ -118,6 +118,8 @@ impl Variant {
                 params.map_err(|error| Invalid(format!("variant of node {node}: {error}")))?;
             world.set_params(node, params);
             world.hosts[node].predates_batches |= self.without_batches;
+            world.hosts[node].models_hashicorp |=
+                self.preset.or(self.config.preset) == Some(Preset::Hashicorp);
         }
         Ok(())
     }

@@ -74,6 +74,7 @@ impl Impact {
             start: world.now(),
             episodes,
             borders,
+            arrivals: Arrivals::new(!model.expect.allow_refusals),
             ..Self::default()
         }
     }

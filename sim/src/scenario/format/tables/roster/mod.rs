@@ -179,6 +179,7 @@ impl Roster {
                 let config = preset.apply(settings.base_of(preset, &world.hosts[node].params));
                 let invalid = |error| Invalid(format!("the preset of {}: {error}", member.name));
                 world.set_params(node, Params::new(config).map_err(invalid)?);
+                world.hosts[node].models_hashicorp |= preset == Preset::Hashicorp;
             }
         }
         let place = |member: &&Member| member.coordinate.as_ref().map(Coordinate::place);

@@ -1,0 +1,164 @@
+//! Which nodes were healthy, and which paths were good, judged by the delay and loss that they really had.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serf_core::Instant;
+
+use super::{Claim, History, Standing, Terms};
+use crate::check::{Observation, Settles, What};
+use crate::hosts::Host;
+use crate::network::Network;
+use crate::node_set::NodeSet;
+use crate::world::{Excuse, World};
+
+/// How long a node or a path may need to recover from a fault of its own.
+pub(super) const RECOVERY: Duration = Duration::from_secs(60);
+
+/// How far back claims and their recovery can reach.
+const HORIZON: Duration = Duration::from_secs(1_800);
+
+/// A healthy node keeps an input waiting for at most this part of a probe timeout.
+const PROMPT_PARTS: u32 = 20;
+
+/// Round trips that work may take in a calm cluster: a tree of depth five, and a response.
+const ROUND_TRIPS: u32 = 6;
+
+/// Two nodes have a relay if at least one member in this many has a good path to both.
+const RELAY_SHARE: usize = 10;
+
+/// The terms between pairs: work is due as in a calm cluster, unless one of the two or their path is at fault.
+#[derive(Debug, Clone)]
+pub(super) struct Health {
+    except: NodeSet,
+    networks: History<Network>,
+    /// When each node last had a narrow uplink, a NAT, a drifting clock or a full queue.
+    impaired: BTreeMap<usize, Instant>,
+}
+
+impl Health {
+    pub(super) fn new(except: NodeSet) -> Self {
+        Self {
+            except,
+            networks: History::new(HORIZON),
+            impaired: BTreeMap::new(),
+        }
+    }
+
+    /// Notes the impairments that delay no input. It visits every node.
+    pub(super) fn sample(&mut self, world: &World) {
+        let is_impaired = |&node: &usize| {
+            let host = &world.hosts[node];
+            host.translated.is_some()
+                || host.is_queue_full()
+                || host.clock.error() > Host::TOLERATED_PPM
+        };
+        let impaired = (0..world.len()).filter(is_impaired);
+        for node in impaired.chain(world.network.narrow_nodes()) {
+            self.impaired.insert(node, world.now());
+        }
+    }
+
+    /// Returns why a node is not a regular member since shortly before `at`. Its delays and its end do not count.
+    pub(super) fn irregularity(&self, world: &World, node: usize, at: Instant) -> Option<Excuse> {
+        let host = &world.hosts[node];
+        let is_recent = |time: Instant| time + RECOVERY > at;
+        Excuse::first([
+            (self.is_named(node), Excuse::Named),
+            (host.leaving, Excuse::Stopped),
+            (
+                host.started > Instant::ZERO && is_recent(host.started),
+                Excuse::Rejoining,
+            ),
+            (host.refused || world.is_contested(node), Excuse::NoMember),
+            (!world.uses_tree(node), Excuse::Gossip),
+            (
+                self.impaired.get(&node).copied().is_some_and(is_recent),
+                Excuse::Unhealthy,
+            ),
+        ])
+    }
+
+    /// Returns why a node has not been healthy since shortly before `at`. Its end does not count.
+    pub(super) fn ailment(&self, world: &World, node: usize, at: Instant) -> Option<Excuse> {
+        let prompt = world.params.probe_timeout / PROMPT_PARTS;
+        let mut holds = world.hosts[node].holds.after(at - RECOVERY, world.now());
+        let is_slow = holds.any(|gap| gap.length() > prompt);
+        self.irregularity(world, node, at)
+            .or(is_slow.then_some(Excuse::Unresponsive))
+    }
+
+    /// Returns why a node has not been running and healthy since shortly before `at`.
+    pub(super) fn absence(&self, world: &World, node: usize, at: Instant) -> Option<Excuse> {
+        if !world.hosts[node].is_up() {
+            return Some(Excuse::Stopped);
+        }
+        self.ailment(world, node, at)
+    }
+
+    /// Returns `true` if the path between two nodes has been good since shortly before `at`.
+    pub(super) fn is_good(&self, world: &World, one: usize, other: usize, at: Instant) -> bool {
+        let is_poor = |network: &Network| !network.is_good(one, other, &world.params);
+        let mut gaps = self.networks.gaps(at - RECOVERY, world.now(), is_poor);
+        one == other || gaps.next().is_none()
+    }
+
+    /// Returns the number of healthy nodes that have had a good path to all of `ends`.
+    pub(super) fn peers_of(&self, world: &World, ends: &[usize], at: Instant) -> usize {
+        let is_peer = |&node: &usize| {
+            self.absence(world, node, at).is_none()
+                && ends.iter().all(|&end| self.is_good(world, end, node, at))
+        };
+        (0..world.len()).filter(is_peer).count()
+    }
+
+    /// Returns `true` if two nodes have had good relays, and their own path has not changed lately.
+    fn have_relays(&self, world: &World, one: usize, other: usize, at: Instant) -> bool {
+        let is_connected = |network: &Network| network.are_neighbours(one, other);
+        let mut connected = self.networks.gaps(at - RECOVERY, world.now(), is_connected);
+        connected.next().is_none()
+            && self.peers_of(world, &[one, other], at) * RELAY_SHARE >= world.len()
+    }
+}
+
+impl Terms for Health {
+    fn observe(&mut self, seen: &Observation<'_>) {
+        if matches!(seen.what, What::Network(_)) {
+            let network = seen.world.network.significant_topology();
+            self.networks.record(seen.at, Some(network));
+        }
+    }
+
+    fn refresh(&mut self, world: &World) {
+        if self.networks.is_empty() {
+            let network = world.network.significant_topology();
+            self.networks.record(Instant::ZERO, Some(network));
+        }
+    }
+
+    fn is_named(&self, node: usize) -> bool {
+        self.except.contains(node)
+    }
+
+    fn standing(&self, world: &World, claim: Claim) -> Standing {
+        let Claim {
+            origin,
+            node,
+            since,
+            bound,
+            ..
+        } = claim;
+        let absence = |node| self.absence(world, node, since);
+        if let Some(excuse) = absence(node).or_else(|| absence(origin)) {
+            Standing::Excused(excuse)
+        } else if self.is_good(world, origin, node, since) {
+            Standing::Due(
+                since + bound + ROUND_TRIPS * world.network.usual_round_trip(origin, node),
+            )
+        } else if self.have_relays(world, origin, node, since) {
+            Standing::Due(since + Settles::deadline(world))
+        } else {
+            Standing::Excused(Excuse::PoorPath)
+        }
+    }
+}

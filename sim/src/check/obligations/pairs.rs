@@ -1,0 +1,207 @@
+//! Two healthy nodes with a good path owe each other the deadlines of a calm cluster, during any fault elsewhere.
+
+use std::time::Duration;
+
+use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Node, Params};
+
+use super::health::{Health, RECOVERY};
+use super::{Book, Books};
+use crate::check::liveness::lone_failure::timeout;
+use crate::check::{
+    Account, Check, Observation, Operation, Verdict, What, WorkKind, longest_suspicion,
+};
+use crate::hosts::Gap;
+use crate::node_set::NodeSet;
+use crate::world::{Duty, Excuse, Symptom, World};
+
+/// Probe intervals for work, besides its round trips. They cover a forwarder that has just stopped.
+const WORK_PROBES: u32 = 2;
+
+/// Probe intervals until some node has missed an ack of a member. One in 100,000 failures needs more.
+const FIRST_PROBE_PROBES: u32 = 12;
+
+/// Checks what two [healthy](Health) nodes owe each other:
+///
+/// - Accepted work arrives within two probe intervals and six round trips. If only relays connect the two, it has ten
+///   intervals.
+/// - If one stops, the other notices that as soon as in a calm cluster.
+/// - Neither marks the other as failed, unless that was unresponsive for its own shortest suspicion.
+#[derive(Debug, Clone)]
+pub(crate) struct Pairs {
+    work: Books<Health>,
+    crashes: Vec<Crash>,
+    /// The obligations about detection.
+    account: Account,
+}
+
+#[derive(Debug, Clone)]
+struct Crash {
+    node: usize,
+    at: Instant,
+    /// Whether its host refuses connections, and no other has stopped with it.
+    is_evident: bool,
+    /// The nodes whose deadline has not come yet.
+    observers: NodeSet,
+}
+
+impl Crash {
+    /// Returns the time that a calm cluster with these settings needs to notice it.
+    fn bound(&self, params: &Params, nodes: usize) -> Duration {
+        let suspicion = if self.is_evident && !params.refusal_timeout.is_zero() {
+            params.refusal_timeout
+        } else {
+            longest_suspicion(params, nodes)
+        };
+        FIRST_PROBE_PROBES * params.probe_interval + suspicion
+    }
+}
+
+impl Pairs {
+    pub(crate) const NAME: &str = "healthy pairs keep the deadlines of a calm cluster";
+
+    pub(crate) fn new(params: &Params, except: NodeSet) -> Self {
+        let bound = WORK_PROBES * params.probe_interval;
+        let kinds = [
+            WorkKind::Event,
+            WorkKind::Response,
+            WorkKind::Write,
+            WorkKind::Message,
+        ];
+        Self {
+            work: Books {
+                terms: Health::new(except),
+                books: kinds
+                    .map(|kind| Book::new(kind, bound, Some(Duty::PairWork)))
+                    .into(),
+            },
+            crashes: Vec::new(),
+            account: Account::default(),
+        }
+    }
+
+    /// Returns the account of a run that has ended. Call it once.
+    pub(crate) fn close(&self, world: &World) -> Account {
+        let mut account = self.account.clone();
+        for book in self.work.close(world) {
+            account.merge(book.account);
+        }
+        // The bounds are not the scenario's, so it need not last until they have passed.
+        account.open = None;
+        account
+    }
+
+    fn on_crash(&mut self, seen: &Observation<'_>) {
+        let world = seen.world;
+        for other in &mut self.crashes {
+            other.is_evident = false;
+        }
+        let observers = world.nodes().map(|(node, _)| node);
+        let is_observer = |&node: &usize| node != seen.node && world.lists_alive(node, seen.node);
+        self.crashes.push(Crash {
+            node: seen.node,
+            at: seen.at,
+            is_evident: !world.hosts[seen.node].off && self.crashes.is_empty(),
+            observers: observers.filter(is_observer).collect(),
+        });
+    }
+
+    /// Judges each observer of a crash that has noticed it, or is overdue.
+    fn judge_crash(&mut self, world: &World, crash: &mut Crash) {
+        let Crash { node, at, .. } = *crash;
+        let health = &self.work.terms;
+        for observer in crash.observers.clone().iter() {
+            // Other nodes probe and time the suspicion, so shorter settings of one node promise nothing.
+            let own = crash.bound(&world.hosts[observer].params, world.len());
+            let bound = own.max(crash.bound(&world.params, world.len()));
+            let is_unaware = world.lists_alive(observer, node);
+            if is_unaware && world.now() <= at + bound {
+                continue;
+            }
+            crash.observers.remove(observer);
+            let excuse = || {
+                let has_peers = health.is_good(world, observer, node, at)
+                    && 2 * health.peers_of(world, &[observer, node], at) >= world.len();
+                health
+                    .absence(world, observer, at)
+                    .or_else(|| health.ailment(world, node, at))
+                    .or((!has_peers).then_some(Excuse::PoorPath))
+            };
+            if world.excuses(Duty::PairDetection, is_unaware.then(excuse).flatten()) {
+                continue;
+            }
+            if is_unaware {
+                let found = format!(
+                    "node {node} went down at {at:?}, and node {observer} still listed it as alive after {bound:?}"
+                );
+                self.account.add_unmet(at + bound, world.now(), found, None);
+            } else {
+                self.account.met += 1;
+            }
+        }
+    }
+
+    fn on_verdict(&mut self, seen: &Observation<'_>, change: &MemberEvent) {
+        let (world, observer, at) = (seen.world, seen.node, seen.at);
+        let member = world.host_of(&change.member);
+        let Some(member) = member.filter(|&member| world.hosts[member].is_up()) else {
+            return;
+        };
+        let members = world.node(observer).map_or(0, Node::alive_count) + 1;
+        let shortest = timeout(&world.hosts[observer].params, members, members);
+        let holds = world.hosts[member].holds.after(at - RECOVERY, at);
+        let silence = holds.map(Gap::length).max().unwrap_or_default();
+        let health = &self.work.terms;
+        let excuse = health
+            .absence(world, observer, at)
+            .or_else(|| health.irregularity(world, member, at))
+            .or_else(|| {
+                Excuse::first([
+                    (
+                        !health.is_good(world, observer, member, at),
+                        Excuse::PoorPath,
+                    ),
+                    (silence >= shortest, Excuse::Unresponsive),
+                ])
+            });
+        if !world.excuses(Duty::PairPatience, excuse) {
+            let found = format!(
+                "node {observer} marked node {member} as failed, which had been unresponsive for {silence:?}; \
+                 its own settings tolerate {shortest:?}"
+            );
+            let symptom = Symptom::FalseFailure {
+                observer,
+                at,
+                member,
+            };
+            self.account.add_unmet(at, at, found, Some(symptom));
+        }
+    }
+}
+
+impl Check for Pairs {
+    describe! { Self::NAME, SENT | QUERIES | MEMBER_EVENTS | OTHER_EVENTS | OPERATIONS }
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        self.work.observe(seen);
+        match seen.what {
+            What::Done(Operation::Crash) => self.on_crash(seen),
+            What::Done(Operation::Start) => self.crashes.retain(|crash| crash.node != seen.node),
+            What::Event(Event::Member(change)) if change.kind == MemberEventKind::Failed => {
+                self.on_verdict(seen, change);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn sample(&mut self, world: &World) {
+        self.work.terms.sample(world);
+        self.work.sample(world);
+        for mut crash in std::mem::take(&mut self.crashes) {
+            self.judge_crash(world, &mut crash);
+            if crash.observers.len() > 0 {
+                self.crashes.push(crash);
+            }
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! The verdict on a run. Each expectation has its own, and the earliest violation is the failure of the run.
+
+use super::evidence::Evidence;
+use crate::check::{Finding, Violation};
+use crate::scenario::format::model::Model;
+use crate::scenario::report::Report;
+use crate::{Failure, World};
+
+/// The key of the standard checks among the verdicts.
+pub(super) const CHECKS: &str = "checks";
+
+/// The counter among the verdicts that is set if the run went on to its end.
+pub(super) const COMPLETE: &str = "runs that went on to their end";
+
+/// How the phases of a run have ended.
+#[derive(Debug, Default)]
+pub(in crate::scenario) struct Ending {
+    /// The violation of `converged_within`.
+    pub(in crate::scenario) unconverged: Option<Failure>,
+    /// The violation that has ended the run.
+    pub(in crate::scenario) fatal: Option<Failure>,
+    /// Whether the run has left out its rest, because that could decide nothing more.
+    pub(in crate::scenario) is_cut_short: bool,
+}
+
+impl Model {
+    /// Judges a run, and sets the failure and the verdicts in its report.
+    pub(in crate::scenario) fn conclude(&self, world: &World, report: &mut Report, ending: Ending) {
+        let symptom = world.symptom();
+        let has_failed = ending.fatal.is_some() || ending.unconverged.is_some();
+        let is_complete = ending.fatal.is_none() && !ending.is_cut_short && !report.stopped;
+        let mut all = self.evidence(world, report);
+        for (what, count) in world.excuse_counts() {
+            report.set(Report::EXCUSES, &what, count);
+        }
+        if report.stopped && !has_failed {
+            return;
+        }
+        all.extend(self.convergence_evidence(world, report, ending.unconverged, is_complete));
+        if is_complete {
+            all.extend(self.side_evidence(world));
+            all.extend(self.final_evidence(world, report));
+        }
+        if let Some(Failure {
+            at,
+            expected,
+            found,
+            ..
+        }) = ending.fatal
+        {
+            // A check can hold an expectation itself.
+            let own = all
+                .iter()
+                .position(|evidence| evidence.expected == expected);
+            let mut evidence = own.map_or_else(
+                || Evidence::new(CHECKS, expected, ""),
+                |nth| all.remove(nth),
+            );
+            evidence.account.add_unmet(at, at, found, symptom);
+            all.insert(0, evidence);
+        }
+
+        for Evidence { key, account, .. } in &all {
+            match account.finding() {
+                Finding::Violated => report.set(Report::VERDICTS, &format!("{key} violated"), 1),
+                Finding::Open(_) | Finding::Untested if is_complete => {
+                    report.set(Report::VERDICTS, &format!("{key} undecided"), 1);
+                }
+                _ => {}
+            }
+        }
+        let failure =
+            violations(world, &all).or_else(|| all.iter().find_map(|one| undecided(world, one)));
+        if let Some(mut failure) = failure {
+            if is_complete {
+                report.set(Report::VERDICTS, COMPLETE, 1);
+            }
+            failure.found = self.with_names(&failure.found);
+            report.failure = Some(failure.into());
+        }
+    }
+}
+
+/// Returns the earliest violation, followed by the later ones.
+fn violations(world: &World, all: &[Evidence]) -> Option<Failure> {
+    let violations = all
+        .iter()
+        .filter_map(|one| Some((&one.expected, one.account.violation.as_ref()?)));
+    let mut violations = Vec::from_iter(violations);
+    violations.sort_by_key(|(_, violation)| violation.at);
+    let ((expected, first), later) = violations.split_first()?;
+    let mut found = first.found.clone();
+    for (
+        expected,
+        Violation {
+            at, found: more, ..
+        },
+    ) in later
+    {
+        let at = at.as_nanos() as f64 / 1e9;
+        found += &format!(". Also violated, at {at:.3} s: {expected}: {more}");
+    }
+    world.set_symptom(first.symptom);
+    Some(Failure {
+        at: first.at,
+        ..world.failure(expected, found)
+    })
+}
+
+/// Describes an expectation that the run has not decided. That differs from a violation, so that shrinking
+/// does not turn one into the other.
+fn undecided(world: &World, evidence: &Evidence) -> Option<Failure> {
+    let Evidence {
+        expected,
+        subjects,
+        why_untested,
+        account,
+        ..
+    } = evidence;
+    match account.finding() {
+        Finding::Met | Finding::Violated => None,
+        Finding::Open(open) => Some(world.failure(
+            &format!("the run decides whether {expected}"),
+            format!("undecided, because the run ended first: {open}. Raise `lasts`"),
+        )),
+        Finding::Untested => {
+            let usual = "none could be judged, so the expectation is undecided: it needs healthy, connected \
+                         nodes, and a deadline before the end of the run";
+            let found = why_untested.as_deref().unwrap_or(usual);
+            Some(world.failure(&format!("there are {subjects}"), found.to_owned()))
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! A fault excuses what it has really caused, and a scenario has to name anything more.
+
+use serf_sim::scenario::{Report, Trial};
+
+/// The nodes from 4 on are 150 ms away from the sender of the events.
+const FAR: &str = "lasts = '50s'\ncluster = { nodes = 6, joined = true, region_tags = true }
+    network.regions = { nodes = [4, 2], distances = [['0ms', '150ms'], ['150ms', '0ms']] }
+    work = [{ from = '5s', every = '1s', event.nodes = 0 }]";
+
+const TWELVE: &str = "lasts = '90s'\ncluster = { nodes = 12, joined = true }";
+
+fn run(start: &str, keys: &str) -> Report {
+    Trial::parse(&format!("{start}\n{keys}")).unwrap().run(0)
+}
+
+#[track_caller]
+fn found(report: &Report) -> &str {
+    &report.failure.as_ref().expect("the run fails").found
+}
+
+#[test]
+fn a_pause_adds_its_length_to_a_deadline() {
+    let paused = |millis: u32| {
+        let keys = format!(
+            "lasts = '20s'\ncluster = {{ nodes = 2, joined = true }}\nnetwork.latency = '150ms'
+             work = [{{ from = '5s', until = '6s', every = '1s', event.nodes = 0 }}]
+             fault = [{{ at = '5s', for = '{millis}ms', pause.nodes = 1 }}]"
+        );
+        run(&keys, "expect.delivered_to_all_within = '50ms'")
+    };
+    assert_eq!(paused(80).failure.unwrap().at, 5.13);
+    assert!(paused(120).held(), "{}", paused(120));
+    assert!(paused(800).held(), "{}", paused(800));
+}
+
+#[test]
+fn repeated_pauses_do_not_add_up() {
+    let keys =
+        "fault = [{ for = '25s', stutter = { nodes = '4..', stops = '60ms', runs = '1ms' } }]
+        expect.delivered_to_all_within = '50ms'";
+    assert!(found(&run(FAR, keys)).contains("did not deliver"));
+}
+
+#[test]
+fn a_failure_says_how_to_except_nodes() {
+    let deadline = "expect.delivered_to_all_within = '50ms'";
+    assert!(found(&run(FAR, deadline)).contains("`expect.except`"));
+    let excepted = run(FAR, &format!("{deadline}\nexpect.except = 'region=1'"));
+    assert!(excepted.held(), "{excepted}");
+    assert_eq!(
+        excepted.tally("stated deadlines at each node: named in `except`"),
+        Some(30)
+    );
+    assert!(!run(FAR, &format!("{deadline}\nexpect.except = 5")).held());
+    assert!(Trial::parse(&format!("{FAR}\nexpect.except = 'all'")).is_err());
+}
+
+#[test]
+fn refused_work_violates_its_deadline_unless_refusals_are_allowed() {
+    let keys =
+        "lasts = '60s'\ncluster = { nodes = 3, joined = true }\nconfig.user_event_size_limit = 9216
+        work = [{ from = '5s', until = '6s', every = '1s', burst = 400, event.payload = 9000 }]
+        expect.delivered_to_all_within = '30s'";
+    assert!(found(&run(keys, "")).contains("`expect.allow_refusals = true`"));
+    let allowed = run(keys, "expect.allow_refusals = true");
+    assert!(
+        allowed.held() && allowed.tally("events refused") > Some(0),
+        "{allowed}"
+    );
+}
+
+#[test]
+fn only_an_outage_explains_a_verdict() {
+    let jumpy = "network.loss = 0.7\nconfig = { lifeguard_suspicion = false, suspicion_mult = 1 }";
+    for fault in [
+        "stutter = { nodes = 'all', stops = '1ms', runs = '1s' }",
+        "stutter = { nodes = 'all', stops = '300ms', runs = '1s' }",
+        "slow = { nodes = 'all', per_input = '5ms' }",
+        "drift = { nodes = 'all', ppm = 20000 }",
+    ] {
+        let keys = format!(
+            "{jumpy}\nfault = [{{ for = '90s', {fault} }}]\nexpect.no_false_failure = true"
+        );
+        assert!(found(&run(TWELVE, &keys)).contains("as failed"), "{fault}");
+    }
+    for fault in [
+        "partition.side = '0..4'",
+        "link = { side = '0..4', loss = 1.0 }",
+        "network.loss = 1.0",
+        "pause.nodes = '0..4'",
+        "block.nodes = '0..4'",
+        "slow = { nodes = '0..4', per_input = '40s' }",
+    ] {
+        let keys = format!(
+            "fault = [{{ at = '10s', for = '40s', {fault} }}]\nexpect.no_false_failure = true"
+        );
+        let report = run(TWELVE, &keys);
+        assert!(report.held(), "{fault}: {report}");
+    }
+}
+
+#[test]
+fn each_expectation_has_its_verdict_and_the_earliest_violation_comes_first() {
+    let keys = "fault = [{ at = '10s', for = '20s', pause.nodes = 3 }, { at = '60s', power_off.nodes = 4 }]
+        expect = { converged_within = '2s', taken_for_failed = 0, down_at_end = 1, keys_done_by_all = true }";
+    let trial = Trial::parse(&format!("{TWELVE}\n{keys}")).unwrap();
+    let report = trial.run(0);
+    let (first, later) = found(&report)
+        .split_once("Also violated, at 62.000 s")
+        .unwrap();
+    assert!(first.contains("marked node-3 as failed") && later.contains("still holds node-4"));
+    let results = Vec::from_iter(trial.required(&report).into_iter().map(|one| one.found));
+    assert_eq!(
+        results[..4],
+        ["VIOLATED", "VIOLATED", "UNDECIDED", "passed"]
+    );
+}
+
+#[test]
+fn all_work_is_measured_without_a_fault_or_an_expectation() {
+    let work = "work = [
+        { every = '5s', query = {} }, { every = '5s', state = {} }, { every = '5s', message.payload = 20000 },
+    ]";
+    let total = |report: &Report, name: &str| {
+        let mut totals = report.totals().into_iter();
+        totals.find(|total| total.0 == name).map(|total| total.1)
+    };
+    let sound = run(TWELVE, work);
+    for kind in ["query", "write", "message"] {
+        assert!(
+            total(&sound, &format!("typical {kind} latency [s]")) > Some(0.0),
+            "{kind}"
+        );
+    }
+    assert_eq!(total(&sound, "responses that did not arrive"), Some(0.0));
+    let mute = run(
+        TWELVE,
+        &format!("{work}\nconfig.query_response_size_limit = 1"),
+    );
+    assert_eq!(total(&mute, "responses that did not arrive"), Some(144.0));
+    let legacy = run(TWELVE, &format!("{work}\nconfig.wires = 'memberlist'"));
+    assert!(
+        total(&legacy, "messages refused") > Some(6.0),
+        "{:?}",
+        legacy.totals()
+    );
+}
+
+#[test]
+fn the_model_of_hashicorps_agent_allows_for_no_lag() {
+    let keys = "config.preset = 'hashicorp'
+        fault = [{ link = { side = [1, 6], latency = '700ms' } }, { at = '50s', power_off.nodes = 9 }]";
+    let trial = Trial::parse(&format!("{TWELVE}\n{keys}")).unwrap();
+    let first = Vec::from_iter((0..5).map(|seed| trial.run(seed).noticed_first[0]));
+    assert!(
+        serf_sim::scenario::quantile(&first, 0.5) < Some(12.0),
+        "{first:?}"
+    );
+}

@@ -1,0 +1,86 @@
+//! The check of pairs judges the healthy nodes during a fault of others, and can fail.
+
+use serf_sim::scenario::model::Model;
+use serf_sim::scenario::{Report, Trial};
+
+const CLUSTER: &str = "lasts = '60s'
+    cluster = { nodes = 12, joined = true }
+    work = [{ every = '1s', event.nodes = '0..4' }, { every = '3s', query.nodes = '0..4' }]
+    expect.pairs = true";
+
+/// One member is cut off for good, so that the world never heals.
+const ELSEWHERE: &str = "{ link = { side = 11, loss = 1.0 } }";
+
+fn run(faults: &str, keys: &str) -> Report {
+    let text = format!("{CLUSTER}\nfault = [{ELSEWHERE}, {faults}]\n{keys}");
+    Trial::parse(&text).unwrap().run(0)
+}
+
+#[test]
+fn healthy_pairs_are_judged_and_the_sick_member_is_excused() {
+    let report = run("{ at = '20s', crash.nodes = 7 }", "");
+    assert!(report.held(), "{report}");
+    assert!(report.tally("work between pairs") > Some(400));
+    assert_eq!(
+        report.tally("work between pairs: the path was poor"),
+        Some(40)
+    );
+    assert!(report.tally("detections between pairs") >= Some(10));
+}
+
+#[test]
+fn late_work_a_late_detection_and_an_early_verdict_fail_during_a_fault_elsewhere() {
+    for (faults, sabotage, found) in [
+        ("", "config.query_response_size_limit = 1", "did not answer"),
+        (
+            "{ at = '20s', crash.nodes = 7 }",
+            "variant = [{ nodes = '1..', config.probe_interval = '100s' }]",
+            "still listed it as alive",
+        ),
+        (
+            "",
+            "hosts.per_input = '3s'\nconfig.lifeguard_suspicion = false",
+            "its own settings tolerate",
+        ),
+    ] {
+        let text = CLUSTER.replace(
+            "work =",
+            if found == "did not answer" {
+                "work ="
+            } else {
+                "# "
+            },
+        );
+        let text = format!("{text}\nfault = [{ELSEWHERE}, {faults}]\n{sabotage}");
+        let report = Trial::parse(&text).unwrap().run(0);
+        assert!(report.to_string().contains(found), "{sabotage}: {report}");
+    }
+}
+
+#[test]
+fn random_scenarios_with_sick_members_are_valid_and_pass_when_none_is_sick() {
+    let drawn = Vec::from_iter((0..60).map(|seed| Model::draw_with_sick_members(seed, None)));
+    for model in &drawn {
+        assert_eq!(Model::parse_with(&model.to_toml(), &[]).as_ref(), Ok(model));
+    }
+    let lasting = |model: &Model| {
+        model
+            .faults
+            .iter()
+            .filter(|fault| fault.lasts.is_some())
+            .count()
+    };
+    assert!(
+        drawn
+            .iter()
+            .any(|model| lasting(model) == 2 && !model.variants.is_empty())
+    );
+    let calm = drawn
+        .iter()
+        .filter(|model| lasting(model) == 0 && model.variants.is_empty());
+    assert!(calm.clone().count() >= 2);
+    for model in calm.take(2) {
+        let report = model.run(model.seed);
+        assert!(report.held(), "{report}");
+    }
+}
