@@ -197,13 +197,13 @@ fn compare_is_a_gate_with_a_tolerance() {
 const BENCHMARKS: [(&str, &str, &str); 9] = [
     ("convergence", "--nodes 4", "config.gossip_burst=0"),
     ("detection", "--nodes 4", "config.probe_interval=3s"),
-    ("partition", "--nodes 4", "config.probe_interval=600ms"),
+    ("partition", "--nodes 4", "config.reconnect_interval=200s"),
     (
         "load",
         "--nodes 4 --rates 5 --duration 1s --no-gossip",
         "config.gossip_burst=0",
     ),
-    ("repair", "--nodes 4", "config.probe_interval=4s"),
+    ("repair", "--nodes 4", "config.wires=memberlist"),
     (
         "membership",
         "--nodes 4 --cases one-power-off",
@@ -217,7 +217,7 @@ const BENCHMARKS: [(&str, &str, &str); 9] = [
     (
         "healing",
         "--nodes 4 --items 5 --backlogs events --bandwidths 1000",
-        "config.probe_interval=4s",
+        "config.wires=memberlist",
     ),
     (
         "lifeguard",

@@ -93,6 +93,8 @@ pub(crate) struct Host {
     pub(crate) predates_batches: bool,
     /// Whether the node stands for HashiCorp's agent.
     pub(crate) models_hashicorp: bool,
+    /// Whether its present process was a member when the faults and work of a scenario began.
+    pub(crate) is_founder: bool,
     pub(crate) negligible: Negligible,
     pub(crate) holds: Holds,
     /// The commands that wait for the end of a negligible pause.
@@ -163,6 +165,7 @@ impl Host {
             keyring: None,
             predates_batches: false,
             models_hashicorp: false,
+            is_founder: false,
             negligible: Negligible::default(),
             holds: Holds::default(),
             commands: Vec::new(),

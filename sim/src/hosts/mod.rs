@@ -57,8 +57,6 @@ pub(crate) struct Hosts {
     pub(crate) requests: Vec<(usize, Request)>,
     /// Whether the run has a heal step, in which locked-out nodes get their keys.
     pub(crate) attended: bool,
-    /// Whether the first nodes have started as a converged cluster.
-    pub(crate) started_joined: bool,
     /// When a node was last [saturated](Self::note_saturation).
     pub(crate) saturated: Instant,
 }
@@ -90,7 +88,6 @@ impl Hosts {
             has_application: false,
             requests: Vec::new(),
             attended: false,
-            started_joined: false,
             saturated: Instant::ZERO,
         }
     }

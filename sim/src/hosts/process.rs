@@ -139,6 +139,7 @@ impl Host {
         self.past_incarnation = self.highest_incarnation();
         self.starts += 1;
         self.started = now;
+        self.is_founder = false;
         self.state = State::Running;
         self.tick_due = false;
         self.off = false;

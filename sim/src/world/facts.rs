@@ -81,24 +81,17 @@ impl World {
         healthy && self.cluster_of(node) == self.cluster_of(peer) && !self.is_contested(node)
     }
 
-    /// Returns `true` if a node has started as a member of a converged cluster, and has not joined since.
-    pub(crate) fn has_always_been_there(&self, node: usize) -> bool {
-        let host = &self.hosts[node];
-        self.hosts.started_joined && host.started == Instant::ZERO && host.rejoin.joined.is_none()
-    }
-
     /// Returns `true` if either node has just started, and the two do not list each other yet.
     pub(crate) fn are_rejoining(&self, one: usize, other: usize) -> bool {
-        let is_new = |&node: &usize| {
-            self.now() < self.hosts[node].started + WARM_UP && !self.has_always_been_there(node)
+        let is_rejoining = |node: usize| {
+            let host = &self.hosts[node];
+            // To a node whose first join is in flight, events belong to the past.
+            let is_joining = host.rejoin.joined == Some(false);
+            let are_acquainted = || self.lists_alive(one, other) && self.lists_alive(other, one);
+            self.now() < host.started + WARM_UP
+                && (is_joining || !host.is_founder && !are_acquainted())
         };
-        // To a node whose first join is in flight, events belong to the past.
-        let is_joining = |node: usize| self.hosts[node].rejoin.joined == Some(false);
-        let mut new = [one, other].into_iter().filter(is_new).peekable();
-        new.peek().is_some()
-            && (new.any(is_joining)
-                || !self.lists_alive(one, other)
-                || !self.lists_alive(other, one))
+        is_rejoining(one) || is_rejoining(other)
     }
 
     /// Returns `true` if the node's current process was already running at `at`.

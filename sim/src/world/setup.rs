@@ -23,7 +23,6 @@ impl World {
 
     /// Starts the first `count` nodes as converged clusters.
     pub(crate) fn start_joined(&mut self, count: usize) {
-        self.hosts.started_joined = true;
         // Nodes with the same configuration share the member table of one template.
         let mut templates: Vec<(usize, Node)> = Vec::new();
         for node in 0..count {
@@ -38,6 +37,7 @@ impl World {
             self.start_with(node, Memory::Of(&templates[index].1));
             let peer = self.hosts.first_peer(node);
             self.hosts.clusters.join(peer, node);
+            self.hosts[node].is_founder = true;
         }
     }
 

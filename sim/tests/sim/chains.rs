@@ -47,7 +47,7 @@ fn a_missing_response_shows_the_link_that_dropped_it() {
     for wires in ["auto", "memberlist"] {
         let (chain, text) = explained(4, &format!(
             "config.wires = '{wires}'
-             fault = [{{ at = '19900ms', for = '2s', link = {{ side = 3, one_way = true, loss = 1 }} }}, {{ at = '20s', query.nodes = 0 }}]
+             fault = [{{ at = '19900ms', for = '2s', link = {{ side = 3, one_way = true, loss = 0.999 }} }}, {{ at = '20s', query.nodes = 0 }}]
              expect.answered_by_all_within = '1s'"
         ));
         assert!(
@@ -110,8 +110,8 @@ fn a_step_says_which_of_several_faults_dropped_it() {
     let (chain, text) = explained(
         2,
         "fault = [
-             { at = '19900ms', for = '110ms', link = { side = 1, loss = 1 } },
-             { at = '20011ms', for = '300ms', link = { side = 1, loss = 1 } },
+             { at = '19900ms', for = '110ms', link = { side = 1, loss = 0.999 } },
+             { at = '20011ms', for = '300ms', link = { side = 1, loss = 0.999 } },
          ]
          work = [{ from = '20s', until = '21s', every = '5s', event.nodes = 0 }]
          expect.delivered_to_all_within = '200ms'",

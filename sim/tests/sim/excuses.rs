@@ -157,3 +157,17 @@ fn the_model_of_hashicorps_agent_allows_for_no_lag() {
         "{first:?}"
     );
 }
+
+#[test]
+fn members_are_missing_from_the_first_moment_and_between_two_samples() {
+    let nodes = "lasts = '40s'\ncluster.nodes = 10\nexpect.missing_at_once = '20%'";
+    for fault in [
+        "{ power_off.nodes = '0..3' }",
+        "{ at = '1100ms', for = '100ms', leave.nodes = '5..8' }",
+    ] {
+        let report = run(nodes, &format!("fault = [{fault}]"));
+        assert!(found(&report).contains("lacks 3"), "{fault}: {report}");
+    }
+    let report = run(nodes, "fault = [{ power_off.nodes = '0..2' }]");
+    assert!(report.held(), "{report}");
+}

@@ -29,6 +29,8 @@ pub(crate) struct Book {
     open: BTreeMap<u64, Work>,
     by_key: BTreeSet<(Key, u64)>,
     writes: Writes,
+    /// The deadline, the serial number and the node of the violation in the account.
+    first_missed: Option<(Instant, u64, usize)>,
     /// The pieces that were accepted.
     pub(crate) sent: u64,
     pub(crate) account: Account,
@@ -55,6 +57,7 @@ impl Book {
             open: BTreeMap::new(),
             by_key: BTreeSet::new(),
             writes: Writes::default(),
+            first_missed: None,
             sent: 0,
             account: Account::default(),
             latencies: Vec::new(),
@@ -311,6 +314,15 @@ impl Book {
         let is_excused = self.excuses(world, excuse);
         if !is_excused {
             self.missed_at_nodes += 1;
+            // Of several nodes that miss one deadline, the first is named, in whichever order they are judged.
+            let is_first = due <= now
+                && self
+                    .first_missed
+                    .is_none_or(|first| (due, serial, node) < first);
+            if is_first {
+                self.first_missed = Some((due, serial, node));
+                self.account.violation = None;
+            }
             if self.account.would_keep(due, now) {
                 let (found, symptom) = work.unmet_by(node, due.min(now).since(work.at));
                 self.account.add_unmet(due, now, found, symptom);

@@ -87,6 +87,8 @@ impl Pairs {
         }
         // The bounds are not the scenario's, so it need not last until they have passed.
         account.open = None;
+        // Not to mark a peer as failed too early is one obligation for the whole run.
+        account.met += 1;
         account
     }
 

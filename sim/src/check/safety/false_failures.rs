@@ -5,7 +5,7 @@ use serf_core::{Cause, Event, MemberEventKind, Status};
 use super::outages::Outages;
 use super::reachability::Reachability;
 use crate::check::{Account, Check, Observation, Phase, Tally, Verdict, Wants, What};
-use crate::chronicle::{self, Verdicts, cause};
+use crate::chronicle::{Verdicts, cause};
 use crate::node_set::NodeSet;
 use crate::rows::Rows;
 use crate::world::{Duty, Excuse, Symptom, World};
@@ -144,8 +144,10 @@ impl Check for FalseFailures {
         {
             return Ok(());
         }
-        let why = incident.unwrap_or(chronicle::Excuse::None).as_str();
-        let found = format!("node {node} marks {name} as failed, {why}: {}", cause());
+        let found = format!(
+            "node {node} marks {name} as failed, which no outage explains: {}",
+            cause()
+        );
         if self.except.is_none() {
             world.note_symptom(symptom);
             return Err(found);

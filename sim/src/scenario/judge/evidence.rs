@@ -138,7 +138,7 @@ impl Model {
 }
 
 /// The counter of the obligations between pairs that were met.
-pub(super) const PAIRS_JUDGED: &str = "operations and detections judged between pairs";
+pub(super) const PAIRS_JUDGED: &str = "obligations met between pairs";
 
 /// Names the first few items.
 pub(in crate::scenario) fn listed(mut items: impl Iterator<Item: ToString>) -> String {

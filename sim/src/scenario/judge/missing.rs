@@ -56,7 +56,7 @@ impl Missing {
 
     fn has_joined(&self, world: &World, node: usize) -> bool {
         let host = &world.hosts[node];
-        let had_time = world.has_always_been_there(node) || host.started + WARM_UP <= world.now();
+        let had_time = host.is_founder || host.started + WARM_UP <= world.now();
         host.is_up() && had_time && !host.leaving && !host.refused && !self.except.contains(node)
     }
 
@@ -80,10 +80,20 @@ impl Missing {
 }
 
 impl Check for Missing {
-    describe!("few members are missing at once", MEMBER_EVENTS);
+    describe!(
+        "few members are missing at once",
+        MEMBER_EVENTS | OPERATIONS
+    );
 
     /// Finds a peak between two samples.
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        // A node can stop before the first sample.
+        if matches!(seen.what, What::Done(_))
+            && seen.world.hosts[seen.node].is_founder
+            && !self.except.contains(seen.node)
+        {
+            self.members.insert(seen.node);
+        }
         if let What::Event(Event::Member(change)) = seen.what
             && matches!(
                 change.kind,

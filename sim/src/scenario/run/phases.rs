@@ -53,6 +53,9 @@ impl Model {
                     .world
                     .failure("all nodes join", run.world.views().to_string()));
             }
+            for host in run.world.hosts.iter_mut() {
+                host.is_founder = host.is_up();
+            }
         }
         run.start = Some(run.world.now());
         *joining = run.world.total_usage();
