@@ -2,6 +2,7 @@
 //!
 //! - `host`, `process`: the state of one machine; starting and stopping its node
 //! - `alarm`, `clock`, `disk`, `usage`: its timer, clock, snapshot and traffic counters
+//! - `holds`: how long faults have kept its inputs waiting
 //! - `sockets`, `forge`: its datagrams and streams; forged datagrams in its name
 //! - `directory`: which host has which address and name
 //! - `clusters`: which nodes have joined each other
@@ -13,6 +14,7 @@ mod clusters;
 mod directory;
 pub(crate) mod disk;
 mod forge;
+mod holds;
 mod host;
 mod process;
 mod rejoin;
@@ -26,6 +28,7 @@ use serf_core::{Identity, Instant, Member, Node, Params, ProfilePool, Request, S
 
 pub(crate) use clusters::Clusters;
 pub(crate) use directory::Directory;
+pub(crate) use holds::Gap;
 pub use host::State;
 pub(crate) use host::{Host, Processing};
 pub(crate) use process::Memory;

@@ -78,6 +78,9 @@ impl Hosts {
         if host.predates_batches {
             node = node.without_batches();
         }
+        if host.models_hashicorp {
+            node = node.without_lag();
+        }
         if let Some(keys) = &host.keyring {
             node = node.with_keyring(keys.clone());
         }
@@ -136,6 +139,7 @@ impl Host {
         self.past_incarnation = self.highest_incarnation();
         self.starts += 1;
         self.started = now;
+        self.is_founder = false;
         self.state = State::Running;
         self.tick_due = false;
         self.off = false;
@@ -161,6 +165,8 @@ impl Host {
         }
         self.state = state;
         self.ended = now;
+        self.holds.release(now);
+        self.commands.clear();
         self.leaving = false;
     }
 

@@ -37,6 +37,7 @@ impl World {
             self.start_with(node, Memory::Of(&templates[index].1));
             let peer = self.hosts.first_peer(node);
             self.hosts.clusters.join(peer, node);
+            self.hosts[node].is_founder = true;
         }
     }
 
