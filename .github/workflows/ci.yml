@@ -121,3 +121,26 @@ jobs:
           for file in sim/tests/regressions/*.toml; do
             target/checked/serf-sim explore "$file" --seeds "$first..$((first + 200))" --shard ${{ matrix.shard }}/8
           done
+
+  worst-case:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    # It reports what it finds, and is no gate.
+    continue-on-error: true
+    strategy:
+      fail-fast: false
+      matrix:
+        figure: [convergence, detection, event-latency, false-failures, traffic]
+    steps:
+      - uses: actions/checkout@v6
+      - name: Search for what three members can do to the others
+        run: |
+          cargo run --profile checked --locked -p serf-sim-cli -- \
+            worst calm --nodes 60 --figure ${{ matrix.figure }} --among untouched --strike "3 members" \
+            --seed "$GITHUB_RUN_NUMBER" --tries 20000 --budget 15m --report worst.html
+      - uses: actions/upload-artifact@v7
+        if: ${{ !cancelled() }}
+        with:
+          name: worst-${{ matrix.figure }}
+          path: worst.*

@@ -1,7 +1,5 @@
 //! Parsers for command-line arguments.
 
-use std::ops::Range;
-
 /// Parses a positive count.
 pub(crate) fn count(text: &str) -> Result<usize, String> {
     let count = text.parse().ok().filter(|count| *count > 0);
@@ -26,15 +24,6 @@ fn count_up_to(text: &str, most: usize) -> Result<usize, String> {
 pub(crate) fn seed(text: &str) -> Result<u64, String> {
     let seed = text.parse().ok();
     seed.ok_or_else(|| format!("expected a whole number from 0 to {}", u64::MAX))
-}
-
-/// Parses a range of seeds, such as `0..1000`.
-pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let range = text.split_once("..").and_then(|(from, to)| {
-        let range = from.trim().parse().ok()?..to.trim().parse().ok()?;
-        (range.start < range.end).then_some(range)
-    });
-    range.ok_or_else(|| "expected A..B with A less than B, such as 0..1000".to_owned())
 }
 
 /// Parses a shard, such as `0/4`.

@@ -1,5 +1,6 @@
 //! `serf-sim bench`: times and costs at several cluster sizes.
 
+mod convergence;
 mod faults;
 mod findings;
 mod healing;
@@ -28,7 +29,7 @@ pub(crate) use findings::Findings;
 /// The benchmark to run.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum What {
-    /// Time until an event reaches the last node
+    /// Time until an event reaches the last node; with --plot also a join, a crash and a healed split
     Convergence,
     /// Time until the first and the last node detect a crash
     Detection,
@@ -81,7 +82,7 @@ pub(crate) struct Args {
     junit: Option<String>,
     #[command(flatten)]
     gate: gate::Options,
-    /// Write a plot to this file: SVG for load, membership and healing, HTML otherwise
+    /// Write a plot to this file: SVG for load, membership and healing, HTML otherwise; convergence can have either
     #[arg(long, value_name = "FILE")]
     pub(crate) plot: Option<String>,
     /// Cases to run besides `idle` (default: all)
@@ -170,6 +171,43 @@ struct Row {
     failed: usize,
 }
 
+impl Row {
+    fn of(
+        nodes: usize,
+        beside: Option<String>,
+        (what, samples): Measurement,
+        reports: &[Report],
+    ) -> Self {
+        let mut seconds: Vec<f64> = reports.iter().flat_map(samples).copied().collect();
+        seconds.sort_by(f64::total_cmp);
+        let named = |&(name, share)| Some((name, quantile(&seconds, share)?));
+        Self {
+            nodes,
+            what,
+            beside,
+            percentiles: PERCENTILES.iter().filter_map(named).collect(),
+            seconds,
+            failed: reports.iter().filter(|it| it.failure.is_some()).count(),
+        }
+    }
+
+    /// Returns one cell for each of [`HEADS`].
+    fn cells(&self) -> Vec<String> {
+        let what = self.what.to_owned() + &with(self.beside.as_deref());
+        let what = match self.failed {
+            0 => what,
+            failed => format!("{what} ({failed} seeds FAILED)"),
+        };
+        let mut line = vec![what, self.nodes.to_string(), self.seconds.len().to_string()];
+        line.extend(PERCENTILES.map(|(_, share)| seconds(percentile(&self.seconds, share))));
+        line
+    }
+}
+
+const HEADS: [&str; 8] = [
+    "", "nodes", "samples", "50 %", "90 %", "99 %", "99.9 %", "most",
+];
+
 /// The reported percentiles, with their JSON keys.
 const PERCENTILES: [(&str, f64); 5] = [
     ("p50", 0.5),
@@ -181,6 +219,19 @@ const PERCENTILES: [(&str, f64); 5] = [
 
 /// A name, and where a report has the samples.
 type Measurement = (&'static str, fn(&Report) -> &[f64]);
+
+const EVENT: Measurement = ("event at the last node", |it| &it.delivered_after);
+const FIRST: Measurement = ("noticed by the first node", |it| &it.noticed_first);
+const LAST: Measurement = ("noticed by the last node", |it| {
+    // Until the views agree, the last node has yet to notice.
+    match it.converged_after {
+        Some(_) => &it.noticed_last,
+        None => &[],
+    }
+});
+const HEALED: Measurement = ("all views equal after the cut", |it| {
+    it.converged_after.as_slice()
+});
 
 const EVENTS: &str = r#"about = "Events spread"
 lasts = "60s"
@@ -205,23 +256,14 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
         check_writable(path)?;
     }
     let gate = &args.gate.load(Some(args.subject()))?;
-    let event: Measurement = ("event at the last node", |it| &it.delivered_after);
-    let first: Measurement = ("noticed by the first node", |it| &it.noticed_first);
-    let last: Measurement = ("noticed by the last node", |it| {
-        // Until the views agree, the last node has yet to notice.
-        match it.converged_after {
-            Some(_) => &it.noticed_last,
-            None => &[],
-        }
-    });
-    let healed: Measurement = ("all views equal after the cut", |it| {
-        it.converged_after.as_slice()
-    });
     match args.what {
         What::Faults => faults::bench(args, gate),
-        What::Convergence => times(args, gate, EVENTS, &[event]),
-        What::Detection => times(args, gate, CRASH, &[first, last]),
-        What::Partition => times(args, gate, PARTITION, &[healed]),
+        What::Convergence => match &args.plot {
+            Some(path) => convergence::bench(args, gate, path),
+            None => times(args, gate, EVENTS, &[EVENT]),
+        },
+        What::Detection => times(args, gate, CRASH, &[FIRST, LAST]),
+        What::Partition => times(args, gate, PARTITION, &[HEALED]),
         What::Healing => healing::bench(args, gate),
         What::Lifeguard => lifeguard::bench(args, gate),
         What::Load => load::bench(args, gate),
@@ -251,9 +293,11 @@ fn times(
     }
     let mut rows = Vec::new();
     let mut findings = Findings::default();
-    for (beside, scenario) in scenarios {
+    let count = scenarios.len();
+    for (nth, (beside, scenario)) in scenarios.into_iter().enumerate() {
         let with = with(beside.as_deref());
         let case = format!("{} nodes{with}", scenario.cluster.nodes);
+        errln!("{} of {count}: {case}", nth + 1);
         let seeds = args.seeds.unwrap_or(20) as u64;
         let limits = Limits::new(args.jobs, None);
         let job = |seed| Ok((scenario.clone(), seed));
@@ -262,24 +306,10 @@ fn times(
             findings.check(&case, &report);
             reports.push(report);
         })?;
-        for &(what, samples) in measurements.iter().filter(|_| !reports.is_empty()) {
-            for report in &reports {
-                findings.measure(
-                    format!("{what}, {case} [s]"),
-                    quantile(samples(report), 0.5),
-                );
-            }
-            let mut seconds: Vec<f64> = reports.iter().flat_map(samples).copied().collect();
-            seconds.sort_by(f64::total_cmp);
-            let named = |&(name, share)| Some((name, quantile(&seconds, share)?));
-            rows.push(Row {
-                nodes: scenario.cluster.nodes,
-                what,
-                beside: beside.clone(),
-                percentiles: PERCENTILES.iter().filter_map(named).collect(),
-                seconds,
-                failed: reports.iter().filter(|it| it.failure.is_some()).count(),
-            });
+        for &measurement in measurements.iter().filter(|_| !reports.is_empty()) {
+            findings.measure_medians(&case, measurement, &reports);
+            let nodes = scenario.cluster.nodes;
+            rows.push(Row::of(nodes, beside.clone(), measurement, &reports));
         }
         if !all {
             findings.stop_early();
@@ -304,20 +334,7 @@ pub(crate) fn check_nodes(count: usize) -> Result<(), BadInput> {
 }
 
 fn percentiles(rows: &[Row]) -> String {
-    let heads = [
-        "", "nodes", "samples", "50 %", "90 %", "99 %", "99.9 %", "most",
-    ];
-    let cells = |row: &Row| {
-        let what = row.what.to_owned() + &with(row.beside.as_deref());
-        let what = match row.failed {
-            0 => what,
-            failed => format!("{what} ({failed} seeds FAILED)"),
-        };
-        let mut line = vec![what, row.nodes.to_string(), row.seconds.len().to_string()];
-        line.extend(PERCENTILES.map(|(_, share)| seconds(percentile(&row.seconds, share))));
-        line
-    };
-    format!("{}{TOO_FEW}\n", table(heads, rows.iter().map(cells)))
+    format!("{}{TOO_FEW}\n", table(HEADS, rows.iter().map(Row::cells)))
 }
 
 /// Strips the table prefix from a `KEY=VALUE` setting, to fit a chart label.

@@ -1,13 +1,12 @@
 //! `serf-sim compare`: two configurations, or two results, side by side.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use serde::Serialize;
 use serf_sim::scenario::{Report, TAIL};
 use serf_sim_report::table::{TOO_FEW, heading, optional, table};
 
-use crate::arguments::{jobs, pair, seeds};
+use crate::arguments::{jobs, pair};
 use crate::distribution::{Distribution, Numbers, share};
 use crate::failure::Failed;
 use crate::gate::{Comparison, Measurements, Tolerances};
@@ -15,6 +14,7 @@ use crate::junit::{self, Case};
 use crate::output::print_json;
 use crate::pool::{Limits, run_all};
 use crate::results::Results;
+use crate::seed_list::SeedList;
 use crate::source::{Scenarios, Source, check_writable};
 use crate::stored::{Stored, any};
 use crate::{BadInput, Verdict, interrupt};
@@ -36,8 +36,8 @@ pub(crate) struct Args {
     #[arg(long)]
     nodes: Option<usize>,
     /// Seeds to run; the results are aggregated
-    #[arg(long, value_name = "A..B", value_parser = seeds, default_value = "0..10")]
-    seeds: Range<u64>,
+    #[arg(long, value_name = "A..B,C", value_parser = SeedList::parse, default_value = "0..10")]
+    seeds: SeedList,
     /// Simulations to run in parallel (default: one per core)
     #[arg(long, value_parser = jobs)]
     jobs: Option<usize>,
@@ -214,7 +214,7 @@ fn given(
         faults: Vec::new(),
     };
     let scenarios = source.load()?;
-    scenarios.of(args.seeds.start)?;
+    scenarios.of(args.seeds.seed(0))?;
     Ok(Given::Runs(scenarios, source.arguments()))
 }
 
@@ -281,17 +281,17 @@ impl Given {
             Self::Result(Stored::Run(report)) => side.add(&report),
             Self::Result(Stored::Sweep(results)) => side = Side::of_sweep(*results),
             Self::Runs(scenarios, arguments) => {
-                let Range { start, end } = args.seeds;
-                let job = |nth| Ok((scenarios.of(start + nth)?, start + nth));
+                let seeds = &args.seeds;
+                let job = |nth| Ok((scenarios.of(seeds.seed(nth))?, seeds.seed(nth)));
                 let limits = Limits::new(args.jobs, None);
-                let all = run_all(end - start, limits, job, |_, trial, report| {
+                let all = run_all(seeds.len(), limits, job, |_, trial, report| {
                     if let Some(failed) = Failed::of(trial, &report, &arguments) {
                         failed.announce();
                     }
                     side.add(&report);
                 })?;
                 if !all {
-                    errln!("stopped early: {} of {} seeds run", side.runs, end - start);
+                    errln!("stopped early: {} of {} seeds run", side.runs, seeds.len());
                 }
             }
         }

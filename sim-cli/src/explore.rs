@@ -1,26 +1,29 @@
 //! `serf-sim explore`: many seeds.
 
-use std::ops::Range;
+use std::path::Path;
 use std::time::Duration;
 
-use crate::arguments::{jobs, seeds, shard, time};
+use crate::arguments::{jobs, shard, time};
 use crate::failure::{Failed, repeat};
 use crate::gate::Subject;
+use crate::merge::check_alike;
+use crate::output::json;
 use crate::pool::{Limits, NO_PANIC, name_panics, run_explained};
 use crate::results::Results;
 use crate::run::write_report;
+use crate::seed_list::SeedList;
 use crate::seeds::Part;
-use crate::source::{Scenarios, Source, check_writable};
-use crate::{BadInput, Verdict, conclusion, interrupt};
+use crate::source::{Scenarios, Source, check_writable, replace};
+use crate::{BadInput, Verdict, conclusion, interrupt, kept, stored};
 
 /// Runs many seeds of a scenario, or a random scenario for each seed
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     source: Source,
-    /// Seeds to run, from A up to but excluding B
-    #[arg(long, value_name = "A..B", value_parser = seeds)]
-    seeds: Range<u64>,
+    /// Seeds to run, from A up to but excluding B, or a list such as `3,17,100..200`
+    #[arg(long, value_name = "A..B,C", value_parser = SeedList::parse)]
+    seeds: SeedList,
     /// Simulations to run in parallel (default: one per core)
     #[arg(long, value_parser = jobs)]
     jobs: Option<usize>,
@@ -33,6 +36,11 @@ pub(crate) struct Args {
     /// If a seed fails, write the HTML report of the first one to this file
     #[arg(long, value_name = "FILE.html")]
     report: Option<String>,
+    /// Skip the seeds whose results this file has, and write all results to it, also if the sweep is cut short
+    #[arg(long, value_name = "FILE.json")]
+    resume: Option<String>,
+    #[command(flatten)]
+    kept: kept::Options,
     #[command(flatten)]
     conclusion: conclusion::Options,
 }
@@ -43,7 +51,11 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     args.report.as_deref().map_or(Ok(()), check_writable)?;
     let gate = args.conclusion.prepare(Some(subject.clone()))?;
     let mut results = run_seeds(args, &scenarios, subject)?;
-    let verdict = args.conclusion.conclude(&mut results, &gate)?;
+    let verdict = args.conclusion.conclude(&mut results, &gate);
+    if let Some(path) = &args.resume {
+        replace(Path::new(path), &(json(&results) + "\n"))?;
+    }
+    let verdict = verdict?;
     if verdict == Verdict::Passed && !args.conclusion.json {
         print_requirements(&scenarios);
     }
@@ -56,7 +68,36 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
         write_report(path, &args.source, &scenarios.of(failed.seed)?, failed.seed)?;
         errln!("{path} has the report of seed {}", failed.seed);
     }
+    args.kept.keep(&scenarios, &results.failures, args.jobs)?;
     Ok(verdict)
+}
+
+/// Returns the results that `--resume` names, if the file exists. They must be of the same sweep as `begun`.
+fn earlier_results(args: &Args, begun: &Results) -> Result<Option<Results>, BadInput> {
+    let Some(path) = &args.resume else {
+        return Ok(None);
+    };
+    check_writable(path)?;
+    if !Path::new(path).exists() {
+        return Ok(None);
+    }
+    let mut earlier = stored::sweep(path)?;
+    check_alike(path, &earlier, begun)?;
+    let other = if earlier.versions != begun.versions {
+        "another version"
+    } else if Part::union(begun.parts.iter().chain(&earlier.parts)) > begun.wanted {
+        "seeds that this sweep lacks"
+    } else {
+        // This sweep runs the kept scenarios again, and decides anew what it has finished.
+        earlier.kept_failures.clear();
+        earlier.unfinished.clear();
+        earlier.parts.clone_from(&begun.parts);
+        earlier.wanted = begun.wanted;
+        return Ok(Some(earlier));
+    };
+    Err(BadInput(format!(
+        "{path} has results of {other}: remove it, or resume another file"
+    )))
 }
 
 fn subject(source: &Source, scenarios: &Scenarios) -> Subject {
@@ -71,19 +112,19 @@ fn subject(source: &Source, scenarios: &Scenarios) -> Subject {
 
 fn run_seeds(args: &Args, scenarios: &Scenarios, subject: Subject) -> Result<Results, BadInput> {
     let (nth, of) = args.shard.unwrap_or((0, 1));
-    let part = Part {
-        first: args.seeds.start,
-        end: args.seeds.end,
-        of,
-        nth,
-    };
+    let shard = args.seeds.shard(nth, of);
     let arguments = args.source.arguments();
-    let mut results = Results::of(arguments.trim(), subject, part);
+    let mut results = Results::of(arguments.trim(), subject, shard.parts());
+    if let Some(earlier) = earlier_results(args, &results)? {
+        results = earlier;
+    }
+    let seeds = shard.without(&results.seeds);
+    results.kept_failures = args.kept.rerun(scenarios, args.jobs)?;
     let named = arguments.clone();
     name_panics(move |seed| repeat(&named, seed));
-    let job = |index| Ok((scenarios.of(part.seed(index))?, part.seed(index)));
+    let job = |index| Ok((scenarios.of(seeds.seed(index))?, seeds.seed(index)));
     let limits = Limits::new(args.jobs, args.budget);
-    let all = run_explained(part.len(), limits, true, job, |_, trial, report, chain| {
+    let all = run_explained(seeds.len(), limits, true, job, |_, trial, report, chain| {
         let failed = Failed::of(trial, &report, &arguments);
         let mut failed = failed.map(|failed| failed.with_chain(trial, &report, chain.as_ref()));
         if let Some(later) = failed.as_mut().filter(|_| results.failed() > 0) {
@@ -101,7 +142,8 @@ fn run_seeds(args: &Args, scenarios: &Scenarios, subject: Subject) -> Result<Res
         errln!("stopped early: {ran} of {} seeds run", results.wanted);
         // An exhausted budget is a success, provided that at least one seed finished.
         if interrupt::requested() || ran == 0 {
-            results.unfinished.insert(part);
+            results.unfinished.extend(shard.parts());
+            results.drop_finished();
         }
     }
     results.sort();

@@ -9,7 +9,7 @@ use serf_sim::scenario::model::{Fault, Model};
 use serf_sim::scenario::{Report, Trial, Wrong};
 use serf_sim_report::table::heading;
 
-/// How many of the latest faults are named.
+/// How many faults are named.
 const FAULTS: usize = 5;
 
 /// A seed that failed.
@@ -21,13 +21,16 @@ pub(crate) struct Failed {
     trace: String,
     /// The command that reproduces it.
     repeat: String,
-    /// The faults that touched the chain of messages or, without one, the latest that had begun.
+    /// The faults that touched the chain of messages or, without one, those that it needs or else the suspects.
     #[serde(default)]
     faults: Vec<String>,
     /// Whether `faults` are those of a chain of messages.
     #[serde(default)]
     explained: bool,
-    /// That chain. A sweep keeps it only for its first failure.
+    /// The number of faults that it needs, if further runs have found them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    needs: Option<usize>,
+    /// The chain. A sweep keeps it only for its first failure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) messages: Vec<String>,
 }
@@ -36,9 +39,11 @@ impl Failed {
     /// Explains a run, if it failed. `arguments` select its scenario.
     pub(crate) fn of(trial: &Trial, report: &Report, arguments: &str) -> Option<Self> {
         let wrong = report.failure.clone()?;
+        let model = trial.model();
         Some(Self {
             seed: report.seed,
-            faults: faults_before(wrong.at, &trial.model(), report),
+            faults: described(&model.suspects(report), &model, report),
+            needs: None,
             explained: false,
             messages: Vec::new(),
             wrong,
@@ -55,15 +60,24 @@ impl Failed {
         chain: Option<&Chain>,
     ) -> Self {
         if let Some(chain) = chain {
-            let model = trial.model();
-            let faults = chain.faults.iter().take(FAULTS);
-            self.faults = faults
-                .map(|&nth| describe(&model.faults[nth], &model, report))
-                .collect();
+            self.faults = described(&chain.faults, &trial.model(), report);
             self.messages = chain.lines();
             self.explained = true;
         }
         self
+    }
+
+    /// Keeps only the faults that the failure [needs](Model::causes).
+    pub(crate) fn with_causes(mut self, trial: &Trial, report: &Report, causes: &[usize]) -> Self {
+        self.faults = described(causes, &trial.model(), report);
+        self.needs = Some(causes.len());
+        self
+    }
+
+    /// Returns a name for a file about it, which another run with the same seed does not get.
+    pub(crate) fn file_name(&self) -> String {
+        let hash = self.trace.chars().filter(char::is_ascii_hexdigit).take(8);
+        format!("seed-{}-{}.toml", self.seed, String::from_iter(hash))
     }
 
     /// Reports one of many seeds on standard error.
@@ -88,13 +102,23 @@ impl fmt::Display for Failed {
             writeln!(f, "  {line}")?;
         }
         match (self.explained, self.faults.is_empty()) {
+            _ if self.needs == Some(0) => writeln!(f, "  it also fails without any of the faults")?,
+            _ if self.needs.is_some() => {
+                writeln!(f, "  it needs only these faults, and each of them; it came")?
+            }
             (true, true) => writeln!(f, "  no fault that the scenario lists touched its messages")?,
             (true, false) => writeln!(f, "  its messages were hindered")?,
-            (false, false) => writeln!(f, "  the cause is not traced; the failure came")?,
+            (false, false) => writeln!(
+                f,
+                "  the cause is not traced; these faults are the closest to it, and it came"
+            )?,
             (false, true) => {}
         }
         for fault in &self.faults {
             writeln!(f, "    after the fault {fault}")?;
+        }
+        if let Some(more) = self.needs.and_then(|all| all.checked_sub(FAULTS + 1)) {
+            writeln!(f, "    and {} more", more + 1)?;
         }
         writeln!(f, "  repeat it: {repeat}")?;
         writeln!(f, "  see it:    {repeat} --report seed-{}.html", self.seed)?;
@@ -107,20 +131,16 @@ pub(crate) fn repeat(arguments: &str, seed: u64) -> String {
     format!("serf-sim run{arguments} --seed {seed}")
 }
 
-/// Describes the latest faults that began by `at`. Times count from the start of the run, as in traces.
-fn faults_before(at: f64, model: &Model, report: &Report) -> Vec<String> {
-    // Faults begin only when all nodes have joined.
-    if report.joined_after.is_none() && !model.cluster.cold && report.nodes > 1 {
-        return Vec::new();
-    }
-    let has_begun = |fault: &&Fault| report.began_at + fault.at.0.as_secs_f64() <= at;
-    let mut begun = Vec::from_iter(model.faults.iter().filter(has_begun));
-    begun.sort_by_key(|fault| fault.at);
-    let latest = begun.iter().skip(begun.len().saturating_sub(FAULTS));
-    latest.map(|fault| describe(fault, model, report)).collect()
+/// Describes the first few of the faults at these indices.
+fn described(faults: &[usize], model: &Model, report: &Report) -> Vec<String> {
+    let first = faults.iter().take(FAULTS);
+    first
+        .map(|&nth| describe(&model.faults[nth], model, report))
+        .collect()
 }
 
-fn describe(fault: &Fault, model: &Model, report: &Report) -> String {
+/// Describes a fault. Times count from the start of the run, as in traces.
+pub(crate) fn describe(fault: &Fault, model: &Model, report: &Report) -> String {
     let time = |since: std::time::Duration| report.began_at + since.as_secs_f64();
     let keys = serde_json::to_value(fault).unwrap_or_default();
     let kind = fault.kind();

@@ -8,9 +8,9 @@
 //! The `serf-sim` library does the simulation, and `serf-sim-report` renders it.
 //! This crate adds files, the terminal and real time.
 //!
-//! Each command has its own module. `source` loads scenarios, `pool` runs simulations in parallel,
-//! `results` holds mergeable results, `gate` compares them with a baseline, `conclusion` reports the
-//! verdict, `failure` and `harm` explain it, and `resources` watches the memory.
+//! Each command has its own module. `source` loads scenarios and `data` their CSV files, `pool` runs simulations in
+//! parallel, `results` holds mergeable results, `gate` compares them with a baseline, `conclusion` reports the
+//! verdict, `failure`, `evidence` and `harm` explain it, `kept` keeps failures, and `resources` watches the memory.
 
 #![forbid(unsafe_code)]
 // The standard macros panic on a closed pipe; use those in `output`.
@@ -21,16 +21,20 @@ mod output;
 
 mod arguments;
 mod bench;
+mod closer_look;
 mod compare;
 mod conclusion;
 mod coverage;
+mod data;
 mod distribution;
+mod evidence;
 mod explore;
 mod failure;
 mod gate;
 mod harm;
 mod interrupt;
 mod junit;
+mod kept;
 mod list;
 mod live;
 mod log;
@@ -42,6 +46,7 @@ mod replay;
 mod resources;
 mod results;
 mod run;
+mod seed_list;
 mod seeds;
 mod shrink;
 mod source;
@@ -49,6 +54,7 @@ mod stored;
 mod sweep;
 mod trace;
 mod tune;
+mod worst;
 
 use std::process::ExitCode;
 use std::sync::LazyLock;
@@ -81,6 +87,7 @@ enum Command {
     Merge(merge::Args),
     Sweep(sweep::Args),
     Tune(tune::Args),
+    Worst(worst::Args),
     Shrink(shrink::Args),
     Replay(replay::Args),
     Postmortem(postmortem::Args),
@@ -143,6 +150,7 @@ pub fn main() -> ExitCode {
         Command::Merge(args) => merge::merge(&args),
         Command::Sweep(args) => sweep::sweep(&args),
         Command::Tune(args) => tune::tune(&args),
+        Command::Worst(args) => worst::worst(&args),
         Command::Shrink(args) => shrink::shrink(&args),
         Command::Replay(args) => replay::replay(&args),
         Command::Postmortem(args) => postmortem::postmortem(&args),

@@ -34,6 +34,11 @@ pub(crate) fn merge(args: &Args) -> Result<Verdict, BadInput> {
     if let Some(seed) = merged.seeds.duplicate() {
         return Err(BadInput(format!("seed {seed} appears twice in the files")));
     }
+    if merged.versions.len() > 1 {
+        let versions = Vec::from_iter(merged.versions.iter().cloned()).join(" and ");
+        errln!("warning: the files are from different versions, {versions}");
+    }
+    merged.drop_finished();
     let gate = args.conclusion.prepare(merged.subject.clone())?;
     merged.sort();
     let missing = merged.missing().into_iter();
@@ -48,7 +53,11 @@ pub(crate) fn merge(args: &Args) -> Result<Verdict, BadInput> {
     args.conclusion.conclude(&mut merged, &gate)
 }
 
-fn check_alike(path: &str, results: &Results, earlier: &Results) -> Result<(), BadInput> {
+pub(crate) fn check_alike(
+    path: &str,
+    results: &Results,
+    earlier: &Results,
+) -> Result<(), BadInput> {
     if results.scenario != earlier.scenario {
         return Err(BadInput(format!(
             "{path} has results for {:?}, but the earlier files are for {:?}",

@@ -86,6 +86,24 @@ pub(crate) fn spread<R: Send>(
     count: u64,
     limits: Limits,
     run: impl Fn(u64, &Stop<'_>) -> Option<R> + Sync,
+    take: impl FnMut(&ProgressBar, u64, R),
+) -> bool {
+    let bar = ProgressBar::new(count);
+    bar.set_style(
+        ProgressStyle::with_template("{pos} of {len} {wide_bar} {eta} {msg}")
+            .expect("the template is valid"),
+    );
+    let is_complete = spread_with(&bar, count, limits, run, take);
+    bar.finish_and_clear();
+    is_complete
+}
+
+/// Like [`spread`], for work that is only a part of what a progress bar shows.
+pub(crate) fn spread_with<R: Send>(
+    bar: &ProgressBar,
+    count: u64,
+    limits: Limits,
+    run: impl Fn(u64, &Stop<'_>) -> Option<R> + Sync,
     mut take: impl FnMut(&ProgressBar, u64, R),
 ) -> bool {
     interrupt::watch();
@@ -97,11 +115,6 @@ pub(crate) fn spread<R: Send>(
         let late = limits.budget.is_some_and(|budget| start.elapsed() > budget);
         over.fetch_or(late, Ordering::Relaxed) || late || interrupt::requested()
     };
-    let bar = ProgressBar::new(count);
-    bar.set_style(
-        ProgressStyle::with_template("{pos} of {len} {wide_bar} {eta} {msg}")
-            .expect("the template is valid"),
-    );
     let work = |results: mpsc::Sender<_>| {
         loop {
             let nth = next.fetch_add(1, Ordering::Relaxed);
@@ -136,7 +149,7 @@ pub(crate) fn spread<R: Send>(
         let mut take = |nth, result: Option<R>| {
             if let Some(result) = result {
                 complete += 1;
-                take(&bar, nth, result);
+                take(bar, nth, result);
             }
         };
         // Reorder the results, so that the output is deterministic.
@@ -155,7 +168,6 @@ pub(crate) fn spread<R: Send>(
             take(nth, result);
         }
     });
-    bar.finish_and_clear();
     complete == count
 }
 
@@ -180,7 +192,7 @@ pub(crate) fn name_panics(repeat: impl Fn(u64) -> String + Send + Sync + 'static
 }
 
 /// Runs one seed, and turns an unwinding panic into a failure of that seed.
-fn guarded(
+pub(crate) fn guarded(
     scenario: &Trial,
     seed: u64,
     explains: bool,

@@ -28,6 +28,9 @@ pub(crate) struct Results {
     /// See [`FORMAT`].
     #[serde(default)]
     pub(crate) format: u64,
+    /// The versions that ran the seeds. Those before 0.1.6 did not say.
+    #[serde(default)]
+    pub(crate) versions: BTreeSet<String>,
     /// The arguments that select the scenario, or empty for random scenarios.
     pub(crate) scenario: String,
     /// `passed`, `failed` or `interrupted`, like the exit code.
@@ -49,6 +52,9 @@ pub(crate) struct Results {
     /// failed.
     #[serde(default)]
     pub(crate) unfinished: BTreeSet<Part>,
+    /// A line for each kept scenario that still fails.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) kept_failures: BTreeSet<String>,
     /// The number of seeds in those shards.
     pub(crate) wanted: u64,
     /// The seeds that ran.
@@ -75,13 +81,14 @@ pub(crate) struct Results {
 }
 
 impl Results {
-    pub(crate) fn of(scenario: &str, subject: Subject, part: Part) -> Self {
+    pub(crate) fn of(scenario: &str, subject: Subject, parts: &[Part]) -> Self {
         Self {
             format: FORMAT,
+            versions: BTreeSet::from([serf_core::BUILD.to_owned()]),
             scenario: scenario.to_owned(),
             subject: Some(subject),
-            parts: BTreeSet::from([part]),
-            wanted: part.len(),
+            parts: parts.iter().copied().collect(),
+            wanted: parts.iter().map(Part::len).sum(),
             ..Self::default()
         }
     }
@@ -111,23 +118,37 @@ impl Results {
         self.seeds.len().saturating_sub(self.failed())
     }
 
-    /// Adds the unfinished shards to the gaps.
+    /// Adds the unfinished shards, and the kept scenarios that still fail, to the gaps.
     pub(crate) fn note_unfinished(&mut self) {
         let gap = |part| format!("{part} was interrupted or never started");
         self.gaps.extend(self.unfinished.iter().map(gap));
+        self.gaps.extend(self.kept_failures.iter().cloned());
     }
 
     pub(crate) fn merge(&mut self, other: Self) {
+        // The first file format lists no shards.
+        let unlisted = |it: &Self| it.wanted.saturating_sub(Part::union(it.parts.iter()));
+        let unlisted = unlisted(self).saturating_add(unlisted(&other));
         self.subject = self.subject.take().or(other.subject);
+        self.versions.extend(other.versions);
+        self.kept_failures.extend(other.kept_failures);
         self.unlisted_failures += other.unlisted_failures;
         self.parts.extend(other.parts);
         self.unfinished.extend(other.unfinished);
-        self.wanted = self.wanted.saturating_add(other.wanted);
+        self.wanted = Part::union(self.parts.iter()).saturating_add(unlisted);
         self.seeds.merge(other.seeds);
         self.node_seconds += other.node_seconds;
         self.failures.extend(other.failures);
         self.numbers.merge(other.numbers);
         self.add_counts(other.faults, other.checks);
+    }
+
+    /// Removes the shards from `unfinished` whose seeds have all run, as after a resumed sweep.
+    pub(crate) fn drop_finished(&mut self) {
+        let seeds = &self.seeds;
+        let ran = |part: &Part| seeds.iter().filter(|seed| part.contains(*seed)).count() as u64;
+        self.unfinished
+            .retain(|part| part.len() == 0 || ran(part) < part.len());
     }
 
     fn add_counts(&mut self, faults: Counts, checks: BTreeMap<String, Counts>) {
@@ -140,9 +161,16 @@ impl Results {
     /// Returns up to eight missing shards of each sweep.
     pub(crate) fn missing(&self) -> Vec<Part> {
         let begun: BTreeSet<Part> = self.parts.iter().map(Part::sweep).collect();
+        // A sweep that resumes one shard does not call for the other shards of its range, if they have run.
+        let covered = Part::union(self.parts.iter());
+        let is_missing = |part: &Part| {
+            let is_covered =
+                || part.len() > 0 && Part::union(self.parts.iter().chain([part])) == covered;
+            !self.parts.contains(part) && !is_covered()
+        };
         let missing = begun.into_iter().flat_map(|sweep| {
             let parts = (0..sweep.of).map(move |nth| Part { nth, ..sweep });
-            parts.filter(|part| !self.parts.contains(part)).take(8)
+            parts.filter(is_missing).take(8)
         });
         missing.collect()
     }

@@ -6,10 +6,7 @@ use std::time::Instant;
 use indicatif::{ProgressBar, ProgressStyle};
 use serf_sim::World;
 use serf_sim::check::Check;
-use serf_sim::chronicle::{Chain, Chronicle};
-use serf_sim::scenario::model::{Impact, Side};
 use serf_sim::scenario::{Report, TAIL, Trial};
-use serf_sim_report::Page;
 use serf_sim_report::beside::{Beside, caveats};
 use serf_sim_report::harm::of_run;
 use serf_sim_report::sides;
@@ -18,13 +15,14 @@ use serf_sim_report::table::{
 };
 
 use crate::arguments::{count, pair, pairs_text, seed};
+use crate::evidence::Evidence;
 use crate::failure::{Failed, repeat};
 use crate::output::print_json;
 use crate::resources::Resources;
 use crate::results::print_checks;
 use crate::source::{Source, check_effective, check_writable, options, write};
 use crate::trace::{self, TraceFile};
-use crate::{BadInput, Verdict, harm, interrupt, stored};
+use crate::{BadInput, Verdict, closer_look, harm, interrupt, stored};
 
 /// Runs a scenario and prints its statistics
 #[derive(clap::Args)]
@@ -54,6 +52,8 @@ pub(crate) struct Args {
     /// Write an HTML report to this file
     #[arg(long, value_name = "FILE.html")]
     report: Option<String>,
+    #[command(flatten)]
+    closer_look: closer_look::Options,
 }
 
 pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
@@ -76,7 +76,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     }
     if let Some(path) = &args.report {
         check_writable(path)?;
-        checks.push(Box::new(Chronicle::by_zone(&scenario.model().zones())));
+        checks.push(Evidence::check(&scenario));
     }
     interrupt::watch();
     let start = Instant::now();
@@ -100,6 +100,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
         write_page(
             path,
             &args.source,
+            &args.closer_look,
             &scenario,
             &report,
             &evidence,
@@ -132,8 +133,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
             print_checks(&report.checks);
         }
     }
-    if let Some(failed) = Failed::of(&scenario, &report, &args.source.arguments()) {
-        let failed = failed.with_chain(&scenario, &report, evidence.chain.as_ref());
+    if let Some(failed) = evidence.failed(&scenario, &report, &args.source.arguments()) {
         errln!("FAILED {failed}");
     }
     if let Some(failed) = &other_failure {
@@ -145,25 +145,6 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     ))
 }
 
-/// What is kept of a world, so that only one is in memory at a time.
-struct Evidence {
-    chronicle: Option<Chronicle>,
-    sides: Vec<Side>,
-    chain: Option<Chain>,
-}
-
-impl Evidence {
-    fn of(scenario: &Trial, report: &Report, mut world: World) -> Self {
-        Self {
-            chronicle: world.take_check(),
-            sides: Impact::sides(&world),
-            chain: scenario
-                .model()
-                .explain(report, world, &mut || !interrupt::requested()),
-        }
-    }
-}
-
 /// Runs a seed again, to write its HTML report.
 pub(crate) fn write_report(
     path: &str,
@@ -171,18 +152,16 @@ pub(crate) fn write_report(
     scenario: &Trial,
     seed: u64,
 ) -> Result<(), BadInput> {
-    let (report, world) = watched(
-        scenario,
-        seed,
-        vec![Box::new(Chronicle::by_zone(&scenario.model().zones()))],
-    );
+    let (report, world) = watched(scenario, seed, vec![Evidence::check(scenario)]);
     let evidence = Evidence::of(scenario, &report, world);
-    write_page(path, source, scenario, &report, &evidence, None)
+    let look = closer_look::Options::default();
+    write_page(path, source, &look, scenario, &report, &evidence, None)
 }
 
 fn write_page(
     path: &str,
     source: &Source,
+    look: &closer_look::Options,
     scenario: &Trial,
     report: &Report,
     evidence: &Evidence,
@@ -191,15 +170,18 @@ fn write_page(
     let arguments = source.arguments() + beside.map_or("", |it| &it.arguments);
     let name = source.scenario.as_deref().unwrap_or("drawn");
     let repeat = repeat(&arguments, report.seed);
-    let mut page = Page::new(name, scenario, report, evidence.chronicle.as_ref(), &repeat);
-    page.chain = evidence.chain.as_ref();
+    let model = scenario.model();
+    let zoom = look.zoom(&model, report);
+    let mut page = evidence.page(name, scenario, report, &repeat);
     page.beside = beside;
-    page.sections.push(sides::html(&evidence.sides));
-    write(path, &page.html())
+    page.zoom = zoom.as_ref();
+    page.lead = look.inevitability(&model, report).unwrap_or_default();
+    write(path, &page.html())?;
+    look.check(report)
 }
 
 /// Runs the scenario, with a progress bar if the output is a terminal.
-fn watched(scenario: &Trial, seed: u64, checks: Vec<Box<dyn Check>>) -> (Report, World) {
+pub(crate) fn watched(scenario: &Trial, seed: u64, checks: Vec<Box<dyn Check>>) -> (Report, World) {
     let bar = ProgressBar::new(1);
     bar.set_style(
         ProgressStyle::with_template("{msg} {wide_bar} {percent}% {eta}")

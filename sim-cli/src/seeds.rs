@@ -1,7 +1,7 @@
 //! Sets of seeds whose memory does not grow with their size.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeSet, BinaryHeap};
 use std::fmt;
 
 use serde::de::{SeqAccess, Visitor};
@@ -29,6 +29,39 @@ impl Part {
 
     pub(crate) fn len(&self) -> u64 {
         self.before(self.end) - self.before(self.first)
+    }
+
+    pub(crate) fn contains(&self, seed: u64) -> bool {
+        (self.first..self.end).contains(&seed) && seed % self.of == self.nth
+    }
+
+    /// Returns the number of seeds that are in any of the parts, which may overlap.
+    pub(crate) fn union<'a>(parts: impl Iterator<Item = &'a Self> + Clone) -> u64 {
+        let borders = BTreeSet::from_iter(parts.clone().flat_map(|part| [part.first, part.end]));
+        let intervals = borders.iter().zip(borders.iter().skip(1));
+        let counts = intervals.map(|(&first, &end)| {
+            let covering = parts
+                .clone()
+                .filter(|part| part.first <= first && end <= part.end);
+            // The seeds of all these shards repeat with a common period.
+            let periods = BTreeSet::from_iter(covering.clone().map(|part| part.of));
+            let period = periods
+                .into_iter()
+                .fold(1, u64::saturating_mul)
+                .min(end - first);
+            let count = |length: u64| {
+                let end = first + length;
+                let cut = covering.clone().map(|part| Self {
+                    first,
+                    end,
+                    ..*part
+                });
+                let seeds = cut.flat_map(|part| (0..part.len()).map(move |index| part.seed(index)));
+                BTreeSet::from_iter(seeds).len() as u64
+            };
+            (end - first) / period * count(period) + count((end - first) % period)
+        });
+        counts.sum()
     }
 
     /// Returns the seed at an index below [`len`](Self::len).
@@ -132,6 +165,29 @@ impl<'de> Visitor<'de> for Seeds {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn overlapping_parts_count_each_seed_once() {
+        let part = |first, end, nth, of| Part {
+            first,
+            end,
+            of,
+            nth,
+        };
+        let parts = [
+            part(0, 60, 1, 4),
+            part(23, 60, 0, 1),
+            part(5, 100, 2, 3),
+            part(90, 95, 0, 2),
+            part(110, 111, 1, 2),
+        ];
+        for some in (0..parts.len()).flat_map(|nth| [&parts[nth..], &parts[..nth]]) {
+            let seeds = (0..120).filter(|seed| some.iter().any(|part| part.contains(*seed)));
+            assert_eq!(Part::union(some.iter()), seeds.count() as u64);
+        }
+        let all = [part(0, u64::MAX, 0, 2), part(0, u64::MAX, 1, 2)];
+        assert_eq!(Part::union(all.iter()), u64::MAX);
+    }
 
     #[test]
     fn shards_take_constant_memory_and_merge_into_their_range() {

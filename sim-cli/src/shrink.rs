@@ -32,7 +32,8 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     let path = path.unwrap_or_else(|| format!("shrunk-{}.toml", args.seed));
     check_writable(&path)?;
     interrupt::watch();
-    let first = model.run_watched(args.seed, &mut |_| !interrupt::requested());
+    let (failing, first) = model
+        .run_to_failure(&mut |part| part.run_watched(args.seed, &mut |_| !interrupt::requested()));
     if first.stopped {
         return Ok(Verdict::Passed);
     }
@@ -44,7 +45,7 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     };
     errln!("it fails with: {}", heading(&wrong.expected));
     let bar = ProgressBar::new_spinner();
-    let (mut small, report, tried) = model.shrink_failure(
+    let (mut small, report, tried) = failing.shrink_failure(
         &first,
         args.tries,
         args.other_seeds.into(),

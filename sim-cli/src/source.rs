@@ -1,7 +1,7 @@
 //! Loads scenarios: built-in, from a file, or generated from a seed.
 
 use std::fs::{File, OpenOptions};
-use std::io::Read;
+use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Once;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use serf_sim::scenario::{Builtin, Cluster, Nodes, Span, Trial};
 
 use crate::arguments::pair;
 use crate::ready::ReadyFault;
-use crate::{BadInput, resources};
+use crate::{BadInput, data, resources};
 
 /// The cluster size from which joining takes seconds of real time.
 const MANY: usize = 300;
@@ -59,8 +59,9 @@ impl Source {
         if let Some(nodes) = self.nodes {
             overrides.push(("cluster.nodes".to_owned(), nodes.to_string()));
         }
-        let scenario = self
-            .parse_with_faults(&text(name)?, &overrides)
+        let directory = Path::new(name).parent().unwrap_or(Path::new(""));
+        let scenario = data::inline(text(name)?, directory, overrides)
+            .and_then(|(text, overrides)| self.parse_with_faults(&text, &overrides))
             .map_err(|BadInput(what)| BadInput(format!("{name}: {what}")))?;
         check_memory(&scenario)?;
         hint(&scenario.cluster);
@@ -262,7 +263,11 @@ fn text(name: &str) -> Result<String, BadInput> {
             "there is no scenario {name:?}, expected a file or a name from `serf-sim list`"
         )));
     }
-    read(name, 16)
+    read_scenario(name)
+}
+
+pub(crate) fn read_scenario(path: &str) -> Result<String, BadInput> {
+    read(path, 16)
 }
 
 /// Reads a file of results, or a baseline.
@@ -272,6 +277,12 @@ pub(crate) fn read_results(path: &str) -> Result<String, BadInput> {
 
 /// Reads a text file of limited size, ignoring a byte order mark.
 fn read(path: &str, max_mebibytes: u64) -> Result<String, BadInput> {
+    let bytes = read_bytes(path, max_mebibytes)?;
+    decoded(&bytes).map_err(|wrong| BadInput(format!("{path} {wrong}")))
+}
+
+/// Reads a file of limited size.
+pub(crate) fn read_bytes(path: &str, max_mebibytes: u64) -> Result<Vec<u8>, BadInput> {
     let wrong = |error| BadInput(format!("{path}: {error}"));
     let file = File::open(path).map_err(wrong)?;
     let most = max_mebibytes << 20;
@@ -283,7 +294,7 @@ fn read(path: &str, max_mebibytes: u64) -> Result<String, BadInput> {
             "{path} has more than {max_mebibytes} MiB, which is the limit for such a file"
         )));
     }
-    decoded(&bytes).map_err(|wrong| BadInput(format!("{path} {wrong}")))
+    Ok(bytes)
 }
 
 /// Decodes the contents of a text file.
@@ -325,6 +336,20 @@ pub(crate) fn check_writable(path: &str) -> Result<(), BadInput> {
 
 pub(crate) fn write(path: &str, text: &str) -> Result<(), BadInput> {
     std::fs::write(path, text).map_err(|error| BadInput(format!("{path}: {error}")))
+}
+
+/// Writes a file that a later command reads. A crash or a full disk leaves its earlier contents.
+pub(crate) fn replace(path: &Path, text: &str) -> Result<(), BadInput> {
+    let partial = path.with_extension(format!("{}.partial", std::process::id()));
+    let written = File::create(&partial).and_then(|mut file| {
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        std::fs::rename(&partial, path)
+    });
+    written.map_err(|error| {
+        let _absent = std::fs::remove_file(&partial);
+        BadInput(format!("{}: {error}", path.display()))
+    })
 }
 
 /// Quotes a word for the shell.

@@ -16,6 +16,7 @@ use crate::{BadInput, Verdict};
 #[derive(Serialize)]
 pub(crate) struct Run<'a> {
     format: u64,
+    version: &'static str,
     verdict: &'static str,
     /// Each requirement with its result. Empty if the run failed.
     required: BTreeMap<String, String>,
@@ -45,6 +46,7 @@ impl<'a> Run<'a> {
         let pair = |it: Required| (it.what, it.found);
         Self {
             format: FORMAT,
+            version: serf_core::BUILD,
             verdict: Verdict::of(report.failure.is_none()).label(),
             required: required.into_iter().map(pair).collect(),
             overrun: trial.overrun(),

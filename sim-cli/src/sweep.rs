@@ -1,18 +1,18 @@
 //! `serf-sim sweep`: runs a scenario with several values of its settings or faults.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use serde::Serialize;
 use serf_sim::scenario::TAIL;
 use serf_sim_report::table::{TOO_FEW, heading, is_named, optional, rank, table};
 use serf_sim_report::{Variation, variations};
 
-use crate::arguments::{jobs, seeds, values};
+use crate::arguments::{jobs, values};
 use crate::distribution::{Distribution, Numbers, share};
 use crate::failure::{Failed, repeat};
 use crate::output::print_json;
 use crate::pool::{Limits, run_all};
+use crate::seed_list::SeedList;
 use crate::source::{Scenarios, Source, check_writable, first_ineffective, write};
 use crate::{BadInput, Verdict};
 
@@ -26,8 +26,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "KEY=A,B,...", value_parser = values, required = true)]
     vary: Vec<(String, Vec<String>)>,
     /// The seeds that each value is run with
-    #[arg(long, value_name = "A..B", value_parser = seeds, default_value = "0..20")]
-    seeds: Range<u64>,
+    #[arg(long, value_name = "A..B,C", value_parser = SeedList::parse, default_value = "0..20")]
+    seeds: SeedList,
     /// Show only statistics whose name contains this text, such as `marked as failed`
     #[arg(long, value_name = "WORDS")]
     show: Vec<String>,
@@ -59,9 +59,9 @@ struct Point {
 pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
     args.plot.as_deref().map_or(Ok(()), check_writable)?;
     let (mut points, scenarios) = prepare(args)?;
-    let each = args.seeds.end - args.seeds.start;
+    let each = args.seeds.len();
     let job = |nth: u64| {
-        let seed = args.seeds.start + nth % each;
+        let seed = args.seeds.seed(nth % each);
         Ok((scenarios[(nth / each) as usize].of(seed)?, seed))
     };
     let count = each.saturating_mul(points.len() as u64);
@@ -120,7 +120,8 @@ fn prepare(args: &Args) -> Result<(Vec<Point>, Vec<Scenarios>), BadInput> {
         let varied = Vec::from_iter(keys.zip(values.iter().cloned()));
         source.set.extend_from_slice(&varied);
         let scenarios = source.load()?;
-        if let Some((setting, why)) = first_ineffective(&varied, &scenarios.of(args.seeds.start)?) {
+        if let Some((setting, why)) = first_ineffective(&varied, &scenarios.of(args.seeds.seed(0))?)
+        {
             errln!(
                 "warning: {setting} has no effect in the row \"{}\": {why}",
                 values.join(" ")
@@ -254,7 +255,7 @@ fn stored<'a>(args: &'a Args, points: &'a [Point], names: &'a [String]) -> Vec<S
             seeds: point.numbers.seeds,
             failed: point.failed,
             numbers: names.map(|name| (name, about(point, name))).collect(),
-            run: repeat(&point.arguments, args.seeds.start),
+            run: repeat(&point.arguments, args.seeds.seed(0)),
         }
     };
     points.iter().map(one).collect()

@@ -13,9 +13,10 @@ pub mod beside;
 pub mod chart;
 pub mod harm;
 pub mod html;
+pub mod inevitability;
 pub mod names;
 mod run;
 pub mod sides;
 pub mod table;
 
-pub use run::{Page, Samples, Variation, distributions, variations};
+pub use run::{Page, Samples, Variation, Zoom, distributions, variations};

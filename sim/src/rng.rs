@@ -26,6 +26,9 @@ pub(crate) enum Domain {
     Swarm = 7,
     /// The template node of a pre-joined cluster.
     Setup = 8,
+    /// The candidates of a search for the worst case.
+    #[cfg(feature = "internal")]
+    Search = 9,
 }
 
 /// Derives a 32-byte seed for one consumer.

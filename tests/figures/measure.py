@@ -61,6 +61,7 @@ TINY = {
     r'--nodes ([\d,]+|"\$\w+")': "--nodes 12",
     r"--seeds \d+(?=\s)": "--seeds 1",
     r"--seeds 0\.\.\d+": "--seeds 0..1",
+    r"--tries \d+": "--tries 2",
     r"--rates [\d,]+": "--rates 20",
     r"--effort [\d.]+": "--effort 0.05",
     r"--concurrent \S+ --stops \S+": "--concurrent 1 --stops 2048ms",

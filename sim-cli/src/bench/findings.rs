@@ -1,10 +1,10 @@
 //! Ends a benchmark: one verdict for the exit code, the terminal, JSON and JUnit.
 
 use serde::Serialize;
-use serf_sim::scenario::Report;
+use serf_sim::scenario::{Report, quantile};
 use serf_sim_report::table::heading;
 
-use super::Args;
+use super::{Args, Measurement};
 use crate::gate::{Comparison, Gate, Measurements};
 use crate::junit::{self, Case};
 use crate::output::print_json;
@@ -30,6 +30,21 @@ impl Findings {
     /// Records one seed's value of a statistic; see [`Measurements::add`].
     pub(crate) fn measure(&mut self, name: String, value: Option<f64>) {
         self.measurements.add(name, value);
+    }
+
+    /// Records the median of each run's samples.
+    pub(super) fn measure_medians(
+        &mut self,
+        case: &str,
+        (what, samples): Measurement,
+        reports: &[Report],
+    ) {
+        for report in reports {
+            self.measure(
+                format!("{what}, {case} [s]"),
+                quantile(samples(report), 0.5),
+            );
+        }
     }
 
     /// Records a run's failure, if it has one.

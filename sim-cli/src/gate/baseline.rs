@@ -65,6 +65,9 @@ impl Measurements {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Baseline {
     format: u64,
+    /// The version that wrote it. Those before 0.1.6 did not say.
+    #[serde(default)]
+    pub(super) version: Option<String>,
     pub(super) scenario: Option<Subject>,
     pub(super) statistics: BTreeMap<String, Entry>,
 }
@@ -155,6 +158,7 @@ impl Baseline {
         let entries = all.filter_map(|(name, series)| Some((name.clone(), entry(series)?)));
         Self {
             format: FORMAT,
+            version: Some(serf_core::BUILD.to_owned()),
             scenario: scenario.cloned(),
             statistics: entries.collect(),
         }
@@ -199,6 +203,7 @@ impl Baseline {
         }
         Self {
             format: 1,
+            version: None,
             scenario: None,
             statistics,
         }

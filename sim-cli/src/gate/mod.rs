@@ -71,6 +71,16 @@ impl Options {
 
     fn open(&self, path: &str, subject: Option<&Subject>) -> Result<Baseline, BadInput> {
         let baseline = Baseline::load(path)?;
+        if let Some(version) = baseline
+            .version
+            .as_ref()
+            .filter(|it| *it != serf_core::BUILD)
+        {
+            errln!(
+                "note: {path} is from version {version}, and this is {}",
+                serf_core::BUILD
+            );
+        }
         self.tolerances.check(baseline.statistics.keys())?;
         let Some((then, now)) = baseline.scenario.as_ref().zip(subject) else {
             errln!(

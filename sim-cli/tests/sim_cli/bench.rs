@@ -144,3 +144,33 @@ fn bench_detection_waits_for_a_slow_seed_and_fails_one_that_never_notices() {
     assert!(rows[1]["percentiles"]["p100"].as_f64() > Some(60.0));
     assert_eq!(run("1h").status.code(), Some(1));
 }
+
+#[test]
+fn the_convergence_page_has_every_case_the_model_and_the_bound() {
+    let dir = directory();
+    let args = "bench convergence --nodes 4,6 --seeds 1 --json --plot p.html";
+    let output = serf_sim(dir.path(), &args.split(' ').collect::<Vec<_>>());
+    let errors = text(&output.stderr);
+    assert!(
+        errors.contains("14 of 14: all views equal after the cut, 6 nodes"),
+        "{errors}"
+    );
+    let rows: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert!(
+        rows.iter()
+            .all(|row| row["percentiles"]["p50"].as_f64() > Some(0.0)),
+        "{rows:?}"
+    );
+    let page = std::fs::read_to_string(dir.path().join("p.html")).expect("it was written");
+    for (series, points) in [
+        ("median", 8),
+        ("lower bound", 8),
+        ("model of HashiCorp's, median", 6),
+    ] {
+        assert_eq!(
+            page.matches(&format!("<title>{series}: ")).count(),
+            points,
+            "{series}"
+        );
+    }
+}

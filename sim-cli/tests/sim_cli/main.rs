@@ -3,10 +3,13 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod bench;
+mod causes;
 mod command_line;
+mod data;
 mod explanations;
 mod explore;
 mod gate;
+mod kept;
 mod lasting;
 mod limits;
 mod live;
@@ -15,4 +18,6 @@ mod postmortem;
 mod released;
 mod replay;
 mod results;
+mod resuming;
 mod support;
+mod worst;

@@ -31,3 +31,17 @@ pub(crate) fn scenario(detected_within: &str) -> String {
 pub(crate) fn write(directory: &Path, name: &str, content: &str) {
     std::fs::write(directory.join(name), content).expect("the directory is writable");
 }
+
+pub(crate) fn read(directory: &Path, name: &str) -> String {
+    std::fs::read_to_string(directory.join(name)).expect("the file was written")
+}
+
+/// Runs a command whose arguments have no spaces. Returns its exit code, its output and its errors.
+pub(crate) fn command(directory: &Path, line: &str) -> (Option<i32>, String, String) {
+    let output = serf_sim(directory, &Vec::from_iter(line.split_whitespace()));
+    (
+        output.status.code(),
+        text(&output.stdout),
+        text(&output.stderr),
+    )
+}

@@ -94,7 +94,8 @@ impl Plot<'_> {
 
         let (first, last) = exponents(self.points.iter().map(|point| point.x));
         let places = self.points.iter().filter(|point| point.series == series[0]);
-        let x_ticks = Vec::from_iter(places.map(|point| (point.x, point.x.to_string())));
+        let mut x_ticks = Vec::from_iter(places.map(|point| (point.x, point.x.to_string())));
+        x_ticks.dedup();
         let (low, high) = exponents(points.iter().map(|(_, value)| *value));
         let decades =
             (low.floor() as i32..=high.floor() as i32 + 1).map(|exponent| 10_f64.powi(exponent));

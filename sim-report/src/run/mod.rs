@@ -6,6 +6,7 @@ mod incidents;
 mod panels;
 mod story;
 mod timeline;
+mod zoom;
 
 use std::sync::LazyLock;
 
@@ -19,6 +20,7 @@ use crate::html::{escaped, grid, grouped, list, row, shell};
 use crate::table::{TOO_FEW, heading, is_of_sides, number, percentile, rank, seconds};
 
 pub use panels::Variation;
+pub use zoom::Zoom;
 
 /// The report of one run.
 pub struct Page<'a> {
@@ -33,6 +35,15 @@ pub struct Page<'a> {
     pub chain: Option<&'a Chain>,
     /// Further figures in HTML, which follow the charts.
     pub sections: Vec<String>,
+    /// Figures in HTML that come before the statistics.
+    pub lead: String,
+    /// The indices of the faults behind the failure, which the timeline always shows. By default they are
+    /// [the suspects](Model::suspects).
+    pub blamed: Vec<usize>,
+    /// A part of the run to show in more detail.
+    pub zoom: Option<&'a Zoom>,
+    /// The times to show, if not the whole run.
+    period: Option<(f64, f64)>,
 }
 
 impl<'a> Page<'a> {
@@ -46,15 +57,20 @@ impl<'a> Page<'a> {
         repeat: &'a str,
     ) -> Self {
         static EMPTY: LazyLock<Chronicle> = LazyLock::new(Chronicle::default);
+        let scenario = scenario.model();
         Self {
             name,
-            scenario: scenario.model(),
+            blamed: scenario.suspects(report),
+            scenario,
             report,
             chronicle: chronicle.unwrap_or(&EMPTY),
             repeat,
             beside: None,
             chain: None,
             sections: Vec::new(),
+            lead: String::new(),
+            zoom: None,
+            period: None,
         }
     }
 
@@ -64,6 +80,8 @@ impl<'a> Page<'a> {
             self.head(),
             self.chain
                 .map_or_else(String::new, |chain| diagram::messages(self, chain)),
+            self.lead.clone(),
+            zoom::section(self),
             self.harms(),
             self.required(),
             self.numbers(),
@@ -89,13 +107,17 @@ impl<'a> Page<'a> {
 
     /// Returns the moment of the failure on the scenario's clock.
     fn failed_at(&self) -> Option<f64> {
-        Some(self.time(self.report.failure.as_ref()?.at))
+        let at = self.time(self.report.failure.as_ref()?.at);
+        let is_shown = self
+            .period
+            .is_none_or(|(from, until)| (from..=until).contains(&at));
+        is_shown.then_some(at)
     }
 
     /// Returns the time range to show.
     fn span(&self) -> (f64, f64) {
         let end = self.time(self.report.simulated);
-        (self.time(0.0), end.max(1.0))
+        self.period.unwrap_or((self.time(0.0), end.max(1.0)))
     }
 
     fn head(&self) -> String {

@@ -62,6 +62,20 @@ pub(super) fn all(page: &Page<'_>) -> String {
     format!("<section class=\"pair\">\n{charts}</section>\n")
 }
 
+/// Renders the agreement and the traffic, which both have the run's time as their axis.
+pub(super) fn over_time(page: &Page<'_>) -> String {
+    let bytes = |it: &Sample| (it.bytes, it.most_bytes);
+    let charts = [
+        agreement(page, page.chronicle.samples()),
+        traffic(page, "Bytes sent", "bytes per second", bytes),
+    ];
+    let wide = charts.into_iter().flatten().map(|chart| Chart {
+        wide: true,
+        ..chart
+    });
+    wide.map(|chart| chart.html()).collect()
+}
+
 pub(super) fn time_label(page: &Page<'_>) -> &'static str {
     match page.scenario.cluster.cold {
         true => "seconds since the start",
@@ -100,7 +114,9 @@ fn counted(count: usize, what: &str) -> String {
 pub(super) fn shades(page: &Page<'_>) -> Vec<(f64, f64)> {
     let end = page.report.simulated;
     let cuts = page.chronicle.cuts().iter();
+    let (low, high) = page.span();
     cuts.map(|(from, to)| (page.time(*from), page.time(to.unwrap_or(end))))
+        .filter(|(from, to)| *from <= high && *to >= low)
         .collect()
 }
 

@@ -65,6 +65,13 @@ impl Chronicle {
         chronicle
     }
 
+    /// Takes samples only between two times, so that they are finer than those of a whole long run.
+    #[must_use]
+    pub fn between(mut self, from: Instant, until: Instant) -> Self {
+        self.samples.limit(from, until);
+        self
+    }
+
     /// Returns the node at a place in the order of the cells.
     #[must_use]
     pub fn node_at(&self, place: usize) -> usize {

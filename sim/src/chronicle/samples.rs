@@ -52,6 +52,8 @@ pub(super) struct Samples {
     all: Vec<Sample>,
     /// The nodes in the order of the cells, or nothing for the order of their indices.
     pub(super) order: Vec<usize>,
+    /// Samples are kept after the first of these times, and until the second.
+    period: (Instant, Option<Instant>),
     step: Duration,
     next: Instant,
     last: Instant,
@@ -64,6 +66,7 @@ impl Default for Samples {
         Self {
             all: Vec::new(),
             order: Vec::new(),
+            period: (Instant::ZERO, None),
             step: Duration::from_secs(1),
             next: Instant::ZERO + Duration::from_secs(1),
             last: Instant::ZERO,
@@ -78,7 +81,15 @@ impl Samples {
     }
 
     pub(super) fn due(&self, now: Instant) -> bool {
-        now >= self.next
+        now >= self.next && self.period.1.is_none_or(|until| now <= until)
+    }
+
+    /// Limits the samples to a period. One is taken before it, so that the first covers only its own second.
+    #[cfg(feature = "internal")]
+    pub(super) fn limit(&mut self, from: Instant, until: Instant) {
+        let whole_seconds = Duration::from_secs(from.since(Instant::ZERO).as_secs());
+        self.next = self.next.max(Instant::ZERO + whole_seconds);
+        self.period = (from, Some(until));
     }
 
     pub(super) fn take(&mut self, world: &World, views: &mut FailureViews) {
@@ -93,7 +104,9 @@ impl Samples {
         };
         self.traffic(world, passed, &mut sample);
         cells(world, &self.order, views, running, &mut sample);
-        self.all.push(sample);
+        if now > self.period.0 {
+            self.all.push(sample);
+        }
         if self.all.len() > MAX_SAMPLES {
             self.step *= 2;
             self.all = self.all.chunks(2).map(merged).collect();

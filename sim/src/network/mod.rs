@@ -59,7 +59,8 @@ const MIN_LATENCY_CAP: u64 = 1_000_000;
 /// The network of a world.
 #[derive(Debug, Clone)]
 pub(crate) struct Network {
-    seed: u64,
+    /// The seed of the loss and latency of each packet.
+    pub(crate) seed: u64,
     links: Links,
     /// The fast path, while all links are equal and only add latency.
     plain: Option<Plain>,

@@ -46,6 +46,8 @@
 
 mod bench;
 mod builtin;
+#[cfg(feature = "internal")]
+mod cause;
 mod draw;
 mod format;
 mod judge;
@@ -58,6 +60,8 @@ mod run;
 mod shrink;
 #[doc(hidden)]
 pub mod tune;
+#[cfg(feature = "internal")]
+pub mod worst;
 
 #[cfg(feature = "internal")]
 pub use bench::healing::{Backlog, Healing};

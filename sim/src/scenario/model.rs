@@ -2,6 +2,7 @@
 //!
 //! They may change in any release; users hold a [`Trial`](super::Trial).
 
+pub use super::cause::{Branch, Inevitability, Rate};
 pub use super::draw::services::FaultKind;
 pub use super::format::fault::recurrence::Recurrence;
 pub use super::format::fault::{Fault, WallClock};
@@ -22,3 +23,4 @@ pub use super::format::tables::variant::Variant;
 pub use super::format::work::Work;
 pub use super::format::work::workload::{Message, Writes};
 pub use super::report::impact::{Figures, Impact, Latencies, Side};
+pub use super::shrink::failure_kind;

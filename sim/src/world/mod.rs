@@ -26,7 +26,7 @@ mod setup;
 mod truth;
 mod views;
 
-use serf_core::Params;
+use serf_core::{Instant, Params};
 
 pub(crate) use check::Checks;
 pub use check::{Check, Tally};
@@ -66,6 +66,8 @@ pub struct World {
     observers: Observers,
     hosting: Hosting,
     grace: Grace,
+    /// When the network changes to another seed, and that seed.
+    branch: Option<(Instant, u64)>,
 }
 
 impl World {
@@ -81,6 +83,7 @@ impl World {
             observers: Observers::new(checks),
             hosting: Hosting::new(),
             grace: Grace::default(),
+            branch: None,
         }
     }
 

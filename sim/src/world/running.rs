@@ -167,11 +167,22 @@ impl World {
         }
     }
 
+    /// Makes the network draw the loss and latency of packets from another seed, from `at` on.
+    #[cfg(feature = "internal")]
+    pub(crate) fn branch(&mut self, at: Instant, seed: u64) {
+        self.branch = Some((at, seed));
+    }
+
     fn run_to(&mut self, end: Instant) -> Result<(), Failure> {
         while self.observers.failure.is_none() {
+            let now = self.engine.now();
+            if let Some((_, seed)) = self.branch.take_if(|(at, _)| *at <= now) {
+                self.network.seed = seed;
+            }
             self.run_application();
             let stop = end.min(self.observers.next_sample());
             let stop = stop.min(self.hosting.deadline);
+            let stop = self.branch.map_or(stop, |(at, _)| stop.min(at));
             self.run_due(stop.as_nanos());
             if self.engine.halted {
                 continue;

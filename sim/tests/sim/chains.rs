@@ -35,6 +35,14 @@ fn a_late_event_shows_the_lost_copy_and_not_an_earlier_fault() {
 }
 
 #[test]
+fn a_chain_says_where_the_event_waited() {
+    let (_, text) = explained(2, &format!("hosts.per_input = '40ms'\n{EVENTS}"));
+    assert!(text.contains("node-1 holds it for "), "{text}");
+    let (_, text) = explained(2, &format!("network.latency = '40ms'\n{EVENTS}"));
+    assert!(!text.contains("holds it"), "{text}");
+}
+
+#[test]
 fn a_dead_relay_is_found_among_many_nodes() {
     let faults = "fault = [{ at = '19999ms', power_off.nodes = '1..9' }, { at = '19999ms', pause.nodes = 150 }]";
     let (chain, text) = explained(200, &format!("{faults}\n{EVENTS}"));

@@ -7,8 +7,11 @@
 //! - `obstacle`: what dropped or delayed it
 //! - `recording`: the check that collects such packets
 //! - `select`: the few of them that explain the symptom
+//! - `moment`: all packets of a short time, whatever they concern
 
 mod dissect;
+#[cfg(feature = "internal")]
+mod moment;
 mod obstacle;
 mod recording;
 mod relevance;
@@ -16,11 +19,16 @@ mod select;
 
 use std::collections::BTreeMap;
 
+#[cfg(feature = "internal")]
+pub(crate) use moment::Moment;
 pub(crate) use obstacle::Obstacle;
 pub(crate) use recording::Recording;
 
 /// The most steps of a chain. Those in the middle give way.
 const MAX_STEPS: usize = 40;
+
+/// The least seconds in a node for which a message counts as waiting there.
+const LEAST_WAIT: f64 = 0.01;
 
 /// What follows the name of a message that its sender repeats.
 const AGAIN: &str = " again";
@@ -114,6 +122,28 @@ impl Step {
 }
 
 impl Chain {
+    /// Adds a step for each node that had the message for a while before it passed it on or delivered it.
+    pub(crate) fn note_waits(&mut self) {
+        let origin = self.steps.first().map(|step| step.node);
+        for &node in self.names.keys().filter(|&&node| Some(node) != origin) {
+            let received = self.steps.iter();
+            let received = received.filter(|step| step.to == Some(node) && !step.is_lost);
+            let Some(since) = received.filter_map(|step| step.arrived).reduce(f64::min) else {
+                continue;
+            };
+            let passes_on = |step: &Step| step.to.is_some() || step.what.starts_with("delivers");
+            let own = self
+                .steps
+                .iter()
+                .filter(|step| step.node == node && passes_on(step));
+            let next = own.map(|step| step.at).filter(|at| *at >= since);
+            if let Some(until) = next.reduce(f64::min).filter(|at| at - since >= LEAST_WAIT) {
+                let what = format!("holds it for {:.0} ms", (until - since) * 1e3);
+                self.steps.push(Step::note(since, node, what));
+            }
+        }
+    }
+
     /// Sorts the steps, merges repeated attempts, and bounds the length.
     pub(crate) fn condense(&mut self) {
         self.steps.sort_by(|one, other| one.at.total_cmp(&other.at));

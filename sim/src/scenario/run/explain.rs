@@ -63,6 +63,7 @@ impl Model {
             }
         }
         if let Symptom::Event { node, .. } | Symptom::Response { node, .. } = symptom {
+            chain.note_waits();
             chain.steps.push(Step::note(failed_at, node, "is overdue"));
         }
         chain.condense();

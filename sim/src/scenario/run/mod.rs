@@ -60,7 +60,12 @@ impl Model {
         self.run_world(seed, world, &mut |_| true)
     }
 
-    fn run_world(
+    /// Returns `true` if a run got as far as its faults and work, which wait until all nodes have joined.
+    pub(in crate::scenario) fn has_begun(&self, report: &Report) -> bool {
+        report.joined_after.is_some() || self.cluster.cold || self.cluster.nodes == 1
+    }
+
+    pub(in crate::scenario) fn run_world(
         &self,
         seed: u64,
         world: Result<World, Failure>,

@@ -1,9 +1,11 @@
 //! Minimises a failing scenario.
 //!
+//! - `cut`: only the time around the failure
 //! - `keys`: every key and entry of the file, and the scenario without it
 //! - `reduction`: fewer nodes, and less time
 //! - `services`: fewer and milder faults, for a service's failed run
 
+mod cut;
 mod keys;
 mod reduction;
 #[cfg(feature = "internal")]
@@ -11,6 +13,7 @@ mod services;
 
 use std::time::Duration;
 
+pub(in crate::scenario) use self::cut::failed_after;
 use self::reduction::Reduction;
 use crate::scenario::format::model::Model;
 use crate::scenario::report::Report;
@@ -58,8 +61,9 @@ impl Model {
 
     /// Minimises the scenario of a failed run, for as long as it fails in the same way.
     ///
-    /// Any change gives a seed another run, so a candidate gets `other_seeds` more chances. The result
-    /// ends soon after its failure. `run` runs a seed, and returns `None` to give up.
+    /// It first drops what follows the failure, and the distant past. Any change gives a seed another run, so a
+    /// candidate gets `other_seeds` more chances. The result ends soon after its failure. `run` runs a seed, and
+    /// returns `None` to give up.
     ///
     /// Returns the scenario with its seed set, its report, and the number of candidates.
     pub fn shrink_failure(
@@ -73,7 +77,7 @@ impl Model {
         let mut failure_of = |candidate: &Self| {
             for nth in 0..seeds.len() {
                 let report = run(candidate, seeds[nth])?;
-                if kind(&report) == kind(failed) {
+                if failure_kind(&report) == failure_kind(failed) {
                     seeds.swap(0, nth);
                     return Some(report);
                 }
@@ -81,12 +85,22 @@ impl Model {
             None
         };
         let mut failures = Vec::new();
-        let (mut best, mut tried) = self.shrink(limit, &mut |candidate| {
+        let mut cuts = 0;
+        for cut in self.cuts(failed).into_iter().take(limit) {
+            cuts += 1;
+            if let Some(report) = failure_of(&cut) {
+                failures.push((cut, report));
+                break;
+            }
+        }
+        let start = failures.first().map_or(self, |(cut, _)| cut).clone();
+        let (mut best, mut tried) = start.shrink(limit - cuts, &mut |candidate| {
             let report = failure_of(candidate);
             report
                 .map(|report| failures.push((candidate.clone(), report)))
                 .is_some()
         });
+        tried += cuts;
         let own = failures
             .into_iter()
             .rfind(|(candidate, _)| *candidate == best);
@@ -120,7 +134,8 @@ impl Model {
 }
 
 /// Returns the expectation that failed, without its numbers, which change as the scenario shrinks.
-fn kind(report: &Report) -> Option<String> {
+#[must_use]
+pub fn failure_kind(report: &Report) -> Option<String> {
     let expected = &report.failure.as_ref()?.expected;
     Some(
         expected

@@ -102,7 +102,7 @@ impl Reduction {
                 *selection = match selection.fixed(count) {
                     Some(mut nodes) => {
                         nodes.drain(places.clone());
-                        exactly(&nodes)
+                        Nodes::exactly(&nodes)
                     }
                     None if places.start == 0 => Nodes::Any(selection.len(count) - places.len()),
                     None => return None,
@@ -173,7 +173,9 @@ fn keep_nodes(model: &mut Model, wanted: usize) {
 
     for nodes in selections(model) {
         match nodes.fixed(count).filter(|_| !nodes.is_all()) {
-            Some(old) => *nodes = exactly(&Vec::from_iter(old.into_iter().filter_map(renumbered))),
+            Some(old) => {
+                *nodes = Nodes::exactly(&Vec::from_iter(old.into_iter().filter_map(renumbered)))
+            }
             None => {
                 if !nodes.keep(wanted) {
                     *nodes = Nodes::Any(1);
@@ -197,14 +199,6 @@ fn keep_nodes(model: &mut Model, wanted: usize) {
     model.cluster.late = kept.iter().filter(|&&node| node >= first_late).count();
     model.cluster.nodes = wanted;
     model.roster = model.roster.subset(count, &kept);
-}
-
-/// Selects these nodes, which are in ascending order.
-fn exactly(nodes: &[usize]) -> Nodes {
-    match *nodes {
-        [first, _, .., last] if last - first + 1 == nodes.len() => Nodes::range(first, last + 1),
-        _ => Nodes::these(nodes),
-    }
 }
 
 /// Halves a duration, rounded to milliseconds.

@@ -26,6 +26,7 @@ mod sides;
 mod slander;
 mod slow;
 mod stutter;
+mod touched;
 mod wall_clock;
 
 use std::time::Duration;
@@ -276,7 +277,7 @@ impl Fault {
     }
 
     /// Returns `true` if views need not converge until it has ended.
-    pub(super) fn delays_convergence(&self) -> bool {
+    pub(in crate::scenario) fn delays_convergence(&self) -> bool {
         let spares_views = matches!(
             self.kind(),
             "query" | "wall_clock" | "full_queue" | "full_disk"

@@ -107,6 +107,14 @@ impl Nodes {
         Self::Range(End::At(from.into()), Some(End::At(to.into())))
     }
 
+    /// Selects these nodes, which are in ascending order, as a range if they are one.
+    pub(in crate::scenario) fn exactly(nodes: &[usize]) -> Self {
+        match *nodes {
+            [first, _, .., last] if last - first + 1 == nodes.len() => Self::range(first, last + 1),
+            _ => Self::these(nodes),
+        }
+    }
+
     /// Returns the selected indices in order, omitting those out of range.
     pub(crate) fn pick(&self, count: usize, rng: &mut ChaCha8Rng) -> Vec<usize> {
         match self {

@@ -1,0 +1,277 @@
+//! `[outages]`: one fault for each row of a trace, which has a node, a start and an end.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serf_sim::scenario::{Cluster, Span};
+use toml::{Table, Value};
+
+use super::numbers::{Notation, Time, Unit};
+use super::sheet::{Row, Sheet, plain};
+use super::{names, table_at};
+use crate::BadInput;
+
+/// The most outages of one run. Validating a scenario takes time that grows with the square of its faults.
+const MAX_OUTAGES: usize = 5_000;
+
+/// The longest run, in seconds.
+const MONTH: f64 = 31.0 * 86_400.0;
+
+/// When the first outage begins by default, and the seconds for which a run goes on after the last.
+const FIRST_AT: Duration = Duration::from_secs(10);
+const CALM_END: f64 = 120.0;
+
+/// The keys of the table.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Outages {
+    file: String,
+    /// The columns of the node, the start and the end; by default those whose names begin with these words.
+    columns: Option<[String; 3]>,
+    unit: Option<Unit>,
+    decimal: Option<char>,
+    /// How many times faster than in the file the time passes.
+    speedup: Option<f64>,
+    /// When the first outage begins.
+    at: Option<Span>,
+    #[serde(default)]
+    fault: Kind,
+}
+
+/// The fault that an outage is.
+#[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Kind {
+    #[default]
+    PowerOff,
+    Crash,
+    Leave,
+    Pause,
+}
+
+/// A row of the file, with its times in seconds.
+struct Outage {
+    node: usize,
+    start: f64,
+    /// It is `None` if the node never returns.
+    end: Option<f64>,
+}
+
+fn span(seconds: f64) -> Value {
+    let time = Duration::from_millis((seconds * 1e3).round() as u64);
+    Span(time).to_string().into()
+}
+
+impl Outages {
+    /// Appends the faults to a scenario. Its `lasts` and `cluster.nodes` default to what the trace needs.
+    pub(super) fn add_to(&self, scenario: &mut Table) -> Result<(), BadInput> {
+        let expected = match &self.columns {
+            Some(columns) => format!("a header with {columns:?}"),
+            None => "a header with `node`, `start` and `end`, or `columns` that names these three"
+                .to_owned(),
+        };
+        let sheet = Sheet::read(&self.file, &expected, |row| self.positions(row).is_some())?;
+        let mut outages = self.read(&sheet, scenario)?;
+        let nodes = outages
+            .iter()
+            .map(|outage| outage.node + 1)
+            .max()
+            .unwrap_or(0);
+        if !scenario.contains_key("member") {
+            table_at(scenario, "cluster")?
+                .entry("nodes")
+                .or_insert((nodes as i64).into());
+        }
+        self.compress(&mut outages)?;
+        let lasts = self.lasts(scenario, &outages)?;
+        let all = outages.len();
+        outages.retain(|outage| outage.start + 1e-3 < lasts);
+        let count = outages.len();
+        if count == 0 || count > MAX_OUTAGES {
+            return Err(BadInput(format!(
+                "{} has {count} outages within `lasts`, expected 1 to {MAX_OUTAGES}",
+                self.file
+            )));
+        }
+        if count < all {
+            errln!(
+                "note: {count} of the {all} outages of {} begin within `lasts`",
+                self.file
+            );
+        }
+        let faults = scenario.entry("fault").or_insert(Value::Array(Vec::new()));
+        let faults = faults.as_array_mut();
+        let faults =
+            faults.ok_or_else(|| BadInput("fault is not a list: write [[fault]]".to_owned()))?;
+        faults.extend(outages.iter().map(|outage| self.fault(outage, lasts)));
+        Ok(())
+    }
+
+    /// Returns the columns of the node, the start and the end, if a row has one of each.
+    fn positions(&self, header: &Row) -> Option<[usize; 3]> {
+        let only = |matches: &dyn Fn(&str) -> bool| {
+            let mut found = (0..header.cells.len()).filter(|&it| matches(&plain(header.cell(it))));
+            found.next().filter(|_| found.next().is_none())
+        };
+        let [node, start, end] = match &self.columns {
+            Some(columns) => columns
+                .each_ref()
+                .map(|name| only(&|cell| cell == plain(name))),
+            None => ["node", "start", "end"].map(|word| only(&|cell| cell.starts_with(word))),
+        };
+        Some([node?, start?, end?])
+    }
+
+    /// Returns the outages in the order of their starts.
+    fn read(&self, sheet: &Sheet, scenario: &Table) -> Result<Vec<Outage>, BadInput> {
+        let [node, start, end] = self.positions(&sheet.header).unwrap_or_default();
+        let notation = Notation::of(sheet, &[start, end], self.decimal)?;
+        let mut has_dates = None;
+        let mut time = |row: &Row, column: usize| {
+            let unit = self.unit.or(Unit::of_column(sheet.header.cell(column)));
+            let time = notation.time(row.cell(column), unit);
+            let time = time.map_err(|expected| sheet.wrong_cell(row, column, expected))?;
+            let is_date = matches!(time, Time::Date(_));
+            if *has_dates.get_or_insert(is_date) != is_date {
+                return Err(sheet.wrong_cell(row, column, "only dates, or only numbers"));
+            }
+            let (Time::Date(seconds) | Time::Relative(seconds)) = time;
+            Ok(seconds)
+        };
+        let mut outages = Vec::new();
+        for (row, node) in sheet
+            .rows
+            .iter()
+            .zip(indices(sheet, node, notation, scenario)?)
+        {
+            if row.cells.len() <= end {
+                return Err(sheet.wrong(
+                    row,
+                    "it is cut short; an outage without an end has an empty cell",
+                ));
+            }
+            let outage = Outage {
+                node,
+                start: time(row, start)?,
+                end: (!row.cell(end).is_empty())
+                    .then(|| time(row, end))
+                    .transpose()?,
+            };
+            if outage.end.is_some_and(|end| end < outage.start) {
+                return Err(sheet.wrong_cell(row, end, "a time after the start"));
+            }
+            outages.push(outage);
+        }
+        outages.sort_by(|one, other| {
+            one.start
+                .total_cmp(&other.start)
+                .then(one.node.cmp(&other.node))
+        });
+        Ok(outages)
+    }
+
+    /// Converts the times of the file to those of the scenario.
+    fn compress(&self, outages: &mut [Outage]) -> Result<(), BadInput> {
+        let speedup = self.speedup.unwrap_or(1.0);
+        if !speedup.is_finite() || speedup <= 0.0 {
+            return Err(BadInput(format!(
+                "outages.speedup is {speedup}, expected a number above 0"
+            )));
+        }
+        let origin = outages.first().map_or(0.0, |first| first.start);
+        let at = self.at.map_or(FIRST_AT, |at| at.0).as_secs_f64();
+        let convert = |time: f64| at + (time - origin) / speedup;
+        for outage in outages {
+            outage.start = convert(outage.start);
+            outage.end = outage.end.map(convert);
+        }
+        Ok(())
+    }
+
+    /// Returns the seconds that the scenario lasts, and sets them if it does not say.
+    fn lasts(&self, scenario: &mut Table, outages: &[Outage]) -> Result<f64, BadInput> {
+        if let Some(lasts) = scenario.get("lasts") {
+            let lasts = lasts.clone().try_into::<Span>();
+            let lasts = lasts.map_err(|error| BadInput(format!("lasts: {}", error.message())))?;
+            return Ok(lasts.0.as_secs_f64());
+        }
+        let ends = outages
+            .iter()
+            .map(|outage| outage.end.unwrap_or(outage.start));
+        let lasts = (ends.fold(0.0, f64::max) + CALM_END).ceil();
+        if lasts > MONTH {
+            return Err(BadInput(format!(
+                "{} would take {:.0} days, and a run lasts 31 at most: compress it with `outages.speedup`, \
+                 or set `lasts` to run its beginning",
+                self.file,
+                lasts / 86_400.0
+            )));
+        }
+        scenario.insert("lasts".to_owned(), span(lasts));
+        Ok(lasts)
+    }
+
+    /// Returns the entry of `[[fault]]` for an outage. It ends with the run at the latest.
+    fn fault(&self, outage: &Outage, lasts: f64) -> Value {
+        let kind = match self.fault {
+            Kind::PowerOff => "power_off",
+            Kind::Crash => "crash",
+            Kind::Leave => "leave",
+            Kind::Pause => "pause",
+        };
+        let nodes = Table::from_iter([("nodes".to_owned(), Value::from(outage.node as i64))]);
+        let mut fault = Table::from_iter([
+            ("at".to_owned(), span(outage.start)),
+            (kind.to_owned(), nodes.into()),
+        ]);
+        let end = outage.end.map_or(lasts, |end| end.min(lasts));
+        fault.insert("for".to_owned(), span((end - outage.start).max(1e-3)));
+        fault.into()
+    }
+}
+
+/// Returns the index of each row's node. The file has indices, or names of the scenario's members. Without
+/// members, other names are numbered in their alphabetical order.
+fn indices(
+    sheet: &Sheet,
+    column: usize,
+    notation: Notation,
+    scenario: &Table,
+) -> Result<Vec<usize>, BadInput> {
+    let members = names(scenario);
+    let count = if members.is_empty() {
+        Cluster::MOST
+    } else {
+        members.len()
+    };
+    let index = |cell: &str| {
+        notation
+            .number(cell)
+            .filter(|it| it.fract() == 0.0)
+            .map(|it| it as usize)
+    };
+    let cells = || sheet.rows.iter().map(|row| row.cell(column));
+    let has_indices = index(sheet.rows[0].cell(column)).is_some();
+    let mut known = Vec::from_iter(members.iter().map(String::as_str));
+    if !scenario.contains_key("member") && !cells().all(|cell| known.contains(&cell)) {
+        known = cells().filter(|cell| !cell.is_empty()).collect();
+        known.sort_unstable();
+        known.dedup();
+    }
+    let known = BTreeMap::from_iter(known.into_iter().zip(0..));
+    let node = |row: &Row| {
+        let cell = row.cell(column);
+        let node = if has_indices {
+            index(cell)
+        } else {
+            known.get(cell).copied()
+        };
+        let expected = || match members.len() {
+            0 => sheet.wrong_cell(row, column, "a node like that of the first row"),
+            _ => sheet.wrong_cell(row, column, &format!("one of the scenario's {count} nodes")),
+        };
+        node.filter(|node| *node < count).ok_or_else(expected)
+    };
+    sheet.rows.iter().map(node).collect()
+}

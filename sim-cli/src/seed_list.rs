@@ -1,0 +1,121 @@
+//! The seeds that a command is to run, such as `3,17,100..200`.
+
+use std::ops::Range;
+
+use crate::seeds::{Part, Seeds};
+
+/// Seeds in ascending order, each once.
+#[derive(Debug, Clone)]
+pub(crate) struct SeedList {
+    /// They are in order, and do not overlap.
+    parts: Vec<Part>,
+    /// The number of seeds before each part, and then of all.
+    offsets: Vec<u64>,
+}
+
+impl SeedList {
+    /// Parses ranges and single seeds. One number alone is refused, because it could be meant as a count.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        if let Ok(number) = text.trim().parse::<u64>() {
+            return Err(format!(
+                "expected A..B, such as 0..{number} for that many seeds, or a list such as `{number},` for one"
+            ));
+        }
+        let items = text.split([',', '\n']).map(str::trim);
+        let ranges: Option<Vec<_>> = items.filter(|item| !item.is_empty()).map(range).collect();
+        let mut ranges = ranges.filter(|ranges| !ranges.is_empty()).ok_or(
+            "expected A..B with A less than B, such as 0..1000, or a list such as 3,17,100..200",
+        )?;
+        ranges.sort_by_key(|range| range.start);
+        let mut parts: Vec<Part> = Vec::new();
+        for Range { start, end } in ranges {
+            match parts.last_mut().filter(|last| start <= last.end) {
+                Some(last) => last.end = last.end.max(end),
+                None => parts.push(Part {
+                    first: start,
+                    end,
+                    of: 1,
+                    nth: 0,
+                }),
+            }
+        }
+        Ok(Self::new(parts))
+    }
+
+    fn new(parts: Vec<Part>) -> Self {
+        let mut offsets = vec![0];
+        for (nth, part) in parts.iter().enumerate() {
+            offsets.push(offsets[nth] + part.len());
+        }
+        Self { parts, offsets }
+    }
+
+    pub(crate) fn parts(&self) -> &[Part] {
+        &self.parts
+    }
+
+    pub(crate) fn len(&self) -> u64 {
+        self.offsets[self.parts.len()]
+    }
+
+    /// Returns the seed at an index below [`len`](Self::len).
+    pub(crate) fn seed(&self, index: u64) -> u64 {
+        let nth = self.offsets.partition_point(|offset| *offset <= index) - 1;
+        self.parts[nth].seed(index - self.offsets[nth])
+    }
+
+    /// Returns the seeds for which `seed % of == nth`.
+    pub(crate) fn shard(&self, nth: u64, of: u64) -> Self {
+        let parts = self.parts.iter().map(|part| Part { of, nth, ..*part });
+        Self::new(parts.collect())
+    }
+
+    /// Returns the seeds that are not among `done`.
+    pub(crate) fn without(&self, done: &Seeds) -> Self {
+        let mut done = done.iter().peekable();
+        let mut parts = Vec::new();
+        for mut rest in self.parts.iter().copied() {
+            while let Some(seed) = done.next_if(|seed| *seed < rest.end) {
+                if rest.contains(seed) {
+                    let before = Part { end: seed, ..rest };
+                    parts.extend(Some(before).filter(|part| part.len() > 0));
+                    rest.first = seed + 1;
+                }
+            }
+            parts.push(rest);
+        }
+        Self::new(parts)
+    }
+}
+
+fn range(item: &str) -> Option<Range<u64>> {
+    let number = |text: &str| text.trim().parse::<u64>().ok();
+    let range = match item.split_once("..") {
+        Some((from, to)) => number(from)?..number(to)?,
+        None => number(item)?..number(item)?.checked_add(1)?,
+    };
+    (!range.is_empty()).then_some(range)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn seeds(list: &SeedList) -> Vec<u64> {
+        (0..list.len()).map(|index| list.seed(index)).collect()
+    }
+
+    #[test]
+    fn a_list_has_each_seed_once_and_in_order() {
+        let list = SeedList::parse("20, 3..6,5,1, 4..8,").expect("it is a list");
+        assert_eq!(seeds(&list), [1, 3, 4, 5, 6, 7, 20]);
+        assert_eq!(seeds(&list.shard(0, 2)), [4, 6, 20]);
+        let mut done = Seeds::default();
+        [0, 1, 4, 5, 9].into_iter().for_each(|seed| done.push(seed));
+        assert_eq!(seeds(&list.without(&done)), [3, 6, 7, 20]);
+        assert_eq!(seeds(&list.shard(1, 2).without(&done)), [3, 7]);
+        for text in ["", ",", "100", "3..3", "1,x", "-1,", "1..2..3"] {
+            assert!(SeedList::parse(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! From a failed seed to its cause: the faults that it needs, the moment that decided it, and the zoom into it.
+
+use crate::support::{command, directory, read, write};
+
+/// No node can notice the power loss within a second. The other faults are harmless.
+fn late_detection(at: u64) -> String {
+    let mut text = format!(
+        "lasts = '20m'\ncluster = {{ nodes = 5, joined = true }}\nexpect.detected_within = '1s'\n\
+         [[fault]]\nat = '{at}s'\npower_off.nodes = 4\n"
+    );
+    for nth in 0..60 {
+        let (at, node) = (nth * 19, nth % 4);
+        text += &format!("[[fault]]\nat = '{at}s'\nfor = '10ms'\npause.nodes = {node}\n");
+    }
+    text + &format!("[[fault]]\nat = '{at}s'\nwall_clock = {{ nodes = 0, ahead = '1s' }}\n")
+}
+
+#[test]
+fn a_failure_without_a_chain_names_the_fault_that_it_needs() {
+    let dir = directory();
+    let at = dir.path();
+    write(at, "s.toml", &late_detection(100));
+    let (_, _, errors) = command(at, "run s.toml");
+    assert!(errors.contains("it needs only these faults"), "{errors}");
+    assert!(errors.contains("at 100.000 s: power_off"), "{errors}");
+    assert_eq!(errors.matches("after the fault").count(), 1, "{errors}");
+    let (_, swept, _) = command(at, "explore s.toml --seeds 0..1");
+    assert!(
+        swept.contains("power_off") && !swept.contains("wall_clock ="),
+        "{swept}"
+    );
+}
+
+#[test]
+fn a_late_write_names_the_fault_of_the_network_and_no_harmless_one() {
+    let dir = directory();
+    let scenario = "lasts = '1m'\ncluster = { nodes = 6, joined = true }\nexpect.state_visible_within = '2s'\n\
+                    work = [{ from = '10s', until = '11s', every = '5s', state.nodes = 0 }]\n\
+                    fault = [{ at = '9s', for = '20s', network.latency = '3s' }, { at = '9s', for = '1ms', pause.nodes = 0 }]";
+    write(dir.path(), "s.toml", scenario);
+    let (_, _, errors) = command(dir.path(), "run s.toml");
+    assert!(
+        errors.contains("network = {") && !errors.contains("pause ="),
+        "{errors}"
+    );
+}
+
+#[test]
+fn shrinking_first_drops_what_follows_the_failure_and_the_distant_past() {
+    let dir = directory();
+    let at = dir.path();
+    // A month would take minutes to run.
+    write(at, "s.toml", &late_detection(900).replace("'20m'", "'31d'"));
+    let (_, said, _) = command(
+        at,
+        "shrink s.toml --seed 0 --tries 1 --other-seeds 0 --out small.toml",
+    );
+    let (_, json, errors) = command(at, "run small.toml --json");
+    let report: serde_json::Value = serde_json::from_str(&json).unwrap();
+    assert!(errors.contains("node-4 went down"), "{errors}");
+    assert!(report["simulated"].as_f64() < Some(100.0), "{said}");
+    assert!(
+        read(at, "small.toml").matches("[[fault]]").count() < 8,
+        "{said}"
+    );
+}
+
+#[test]
+fn the_report_of_a_long_run_shows_the_failing_fault_and_zooms() {
+    let dir = directory();
+    let at = dir.path();
+    write(at, "s.toml", &late_detection(900));
+    command(at, "run s.toml --report r.html --branches 0");
+    let page = read(at, "r.html");
+    assert_eq!(page.matches("power off \u{b7} node 4").count(), 2);
+    assert!(page.contains("From 781 s to 931 s") && page.contains("data-times=\"782 783 784 "));
+    command(
+        at,
+        "run s.toml --report r.html --branches 0 --zoom 15m..16m",
+    );
+    assert!(read(at, "r.html").contains("data-times=\"901 902 "));
+    let (code, _, errors) = command(at, "run s.toml --report r.html --branches 0 --zoom 1h..2h");
+    assert_eq!(code, Some(2), "{errors}");
+}
+
+#[test]
+fn the_report_finds_the_lost_packet_that_made_an_event_late() {
+    let dir = directory();
+    let at = dir.path();
+    // The deadline leaves no time to repeat a packet.
+    let scenario = "lasts = '3s'\ncluster = { nodes = 2, joined = true }\n\
+                    network = { latency = '10ms', loss = 0.1 }\nexpect.delivered_to_all_within = '11ms'\n\
+                    work = [{ from = '2s', until = '2500ms', every = '5s', event.nodes = 0 }]";
+    write(at, "s.toml", scenario);
+    let (code, _, errors) = command(at, "explore s.toml --seeds 0..100 --report r.html");
+    assert_eq!(code, Some(1), "{errors}");
+    let page = read(at, "r.html");
+    let (_, after) = page
+        .split_once("When the failure became inevitable")
+        .unwrap();
+    assert!(after.contains("From 2.00"), "{}", &after[..200]);
+    let (_, packets) = after.split_once("The packets of that moment").unwrap();
+    assert!(
+        packets.contains("event</td><td>dropped: packet loss"),
+        "{}",
+        &packets[..600]
+    );
+}

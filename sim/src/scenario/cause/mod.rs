@@ -1,0 +1,12 @@
+//! Finds out why and when a run went wrong, for any kind of failure.
+//!
+//! - `faults`: the faults that may have caused it, and those that it needs
+//! - `branch`: the moment from which it was inevitable
+//! - `rate`: how often it recurs with other seeds
+
+mod branch;
+mod faults;
+mod rate;
+
+pub use branch::{Branch, Inevitability};
+pub use rate::Rate;

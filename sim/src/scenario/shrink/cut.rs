@@ -1,0 +1,106 @@
+//! Cuts a scenario down to the time around its failure, which makes every later try cheap.
+
+use std::time::Duration;
+
+use crate::scenario::format::model::Model;
+use crate::scenario::format::values::units::Span;
+use crate::scenario::report::Report;
+
+/// The time that stays after a failure. Work ends 30 seconds before its run by default, and must not end sooner.
+const AFTER: Duration = Duration::from_secs(31);
+
+/// The times before a failure that are tried in place of the whole past.
+const BEFORE: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(600)];
+
+/// The shortest beginning of a long scenario that is run on its own.
+const FIRST_PART: Duration = Duration::from_secs(15 * 60);
+
+/// Returns when a run failed, on the scenario's clock and rounded up to a second.
+pub(in crate::scenario) fn failed_after(report: &Report) -> Duration {
+    let wrong = report.failure.as_ref();
+    let after = wrong.map_or(0.0, |wrong| wrong.at - report.began_at);
+    Duration::from_secs(after.ceil() as u64)
+}
+
+impl Model {
+    /// Runs a seed until it fails. Some failures let a run go on to its end, so this first runs ever longer
+    /// beginnings of a long scenario. Returns the scenario that ran last, and its report.
+    pub fn run_to_failure(&self, run: &mut dyn FnMut(&Self) -> Report) -> (Self, Report) {
+        let ends = std::iter::successors(Some(FIRST_PART), |end| Some(*end * 2));
+        for end in ends.take_while(|end| *end * 4 <= self.lasts.0) {
+            let part = self.ending_after(end);
+            // A fault that goes on for long would make the part as dear as the whole.
+            if part.calm_from() > 2 * end || part.validate().is_err() {
+                continue;
+            }
+            let report = run(&part);
+            let has_failed = report.failure.is_some() && failed_after(&report) <= end;
+            if has_failed || report.stopped {
+                return (part, report);
+            }
+        }
+        (self.clone(), run(self))
+    }
+
+    /// Returns valid scenarios without what follows the failure, the shortest first. All but the last also
+    /// lack the distant past.
+    pub(super) fn cuts(&self, failed: &Report) -> Vec<Self> {
+        let at = failed_after(failed);
+        let mut ended = self.ending_after(at);
+        let end = ended.lasts;
+        if end < self.lasts {
+            for fault in &mut ended.faults {
+                let left = Span(end.0.saturating_sub(fault.at.0));
+                fault.lasts = fault.lasts.map(|lasts| lasts.min(left));
+            }
+            for work in &mut ended.work {
+                work.until = work.until.map(|until| until.min(end));
+            }
+        }
+        let recent = BEFORE.into_iter().filter(|before| at > 2 * *before);
+        let mut cuts = Vec::from_iter(recent.map(|before| ended.starting_at(at - before)));
+        cuts.push(ended);
+        cuts.iter_mut().for_each(Self::remove_ineffective);
+        cuts.retain(|cut| cut != self && cut.validate().is_ok());
+        cuts
+    }
+
+    /// Returns the scenario without the faults and work that begin after `at`, and without most of the time.
+    /// A seed runs as before until then.
+    pub(in crate::scenario) fn ending_after(&self, at: Duration) -> Self {
+        let mut model = self.clone();
+        model.faults.retain(|fault| fault.at.0 <= at);
+        model.work.retain(|work| work.from.0 <= at);
+        model.lasts = self.lasts.min(Span(at + AFTER));
+        model
+    }
+
+    /// Returns the part from `start` on. The faults that are in effect then begin at once.
+    fn starting_at(&self, start: Duration) -> Self {
+        let earlier = |time: Span| Span(time.0.saturating_sub(start));
+        let count = self.cluster.nodes;
+        let mut model = self.clone();
+        let faults = &mut model.faults;
+        faults.retain(|fault| fault.end(count).is_none_or(|end| end > start));
+        for fault in faults {
+            let past = start.saturating_sub(fault.at.0);
+            fault.lasts = fault.lasts.map(|lasts| Span(lasts.0.saturating_sub(past)));
+            fault.at = earlier(fault.at);
+        }
+        for work in &mut model.work {
+            work.from = earlier(work.from);
+            work.until = work.until.map(earlier);
+        }
+        model.lasts = earlier(self.lasts);
+        model
+    }
+
+    /// Returns a shrunk scenario with enough time for a run that does not fail to decide its expectations.
+    #[must_use]
+    pub fn with_time_to_pass(&self) -> Self {
+        Self {
+            lasts: Span(self.least().max(self.lasts.0 + AFTER)),
+            ..self.clone()
+        }
+    }
+}

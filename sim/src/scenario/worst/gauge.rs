@@ -1,0 +1,201 @@
+//! The check that measures one figure among some of the nodes.
+
+use std::time::Duration;
+
+use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Status};
+
+use super::figure::{Figure, Reading};
+use crate::check::{Check, Ledger, Observation, Operation, Receipt, Verdict, What, describe};
+use crate::node_set::NodeSet;
+use crate::world::{Truth, World};
+
+/// Measures a figure. It never fails.
+#[derive(Debug)]
+pub(super) struct Gauge {
+    figure: Figure,
+    /// The nodes whose experience counts.
+    observers: NodeSet,
+    /// The members whose crashes, events and false failures count.
+    subjects: NodeSet,
+    /// The subjects that have crashed, and have not started since.
+    crashed: NodeSet,
+    ledger: Ledger,
+    /// The longest detection or delivery so far.
+    longest: Option<Duration>,
+    false_failures: u64,
+    /// When an observer's view last changed.
+    last_change: Instant,
+    /// The bytes that the observers had sent, at each second.
+    sent: Vec<(Instant, u64)>,
+}
+
+impl Gauge {
+    pub(super) const NAME: &str = "the figure of a search is measured";
+
+    pub(super) fn new(figure: Figure, observers: NodeSet, subjects: NodeSet) -> Self {
+        Self {
+            figure,
+            observers,
+            subjects,
+            crashed: NodeSet::default(),
+            ledger: Ledger::default(),
+            longest: None,
+            false_failures: 0,
+            last_change: Instant::ZERO,
+            sent: vec![(Instant::ZERO, 0)],
+        }
+    }
+
+    /// Returns the figure at the end of a run. The scenario's times count from `began`, and its last fault
+    /// ended at `calm`.
+    pub(super) fn reading(
+        &self,
+        world: &World,
+        began: Duration,
+        calm: Duration,
+    ) -> Option<Reading> {
+        self.observers.iter().next()?;
+        let reading = |value, is_open| Some(Reading { value, is_open });
+        match self.figure {
+            Figure::Convergence => {
+                let truth = Truth::of(world);
+                let mut wrong = truth.wrong(world);
+                let is_open = wrong.any(|(node, _)| self.observers.contains(node));
+                let end = if is_open {
+                    world.now()
+                } else {
+                    self.last_change
+                };
+                reading(end.since(Instant::ZERO + calm).as_secs_f64(), is_open)
+            }
+            Figure::Detection => {
+                let crashed = self.crashed.iter();
+                self.longest_with(crashed.filter_map(|node| self.unnoticed_for(world, node)))
+            }
+            Figure::EventLatency => {
+                // An event can be lost with its sender.
+                let awaited = self.ledger.events.iter().filter(|event| {
+                    let mut lacking = event.lacking(world);
+                    world.is_up_since(event.sender, event.at)
+                        && lacking.any(|node| self.observers.contains(node))
+                });
+                self.longest_with(awaited.map(|event| world.now().since(event.at)))
+            }
+            Figure::FalseFailures => reading(self.false_failures as f64, false),
+            Figure::Traffic => {
+                let (since, before) = self.sent.iter().find(|it| it.0 >= Instant::ZERO + began)?;
+                let seconds = world.now().since(*since).as_secs_f64().max(1.0);
+                let bytes = (self.bytes_sent(world) - before) as f64;
+                reading(bytes / seconds / self.observers.len() as f64, false)
+            }
+        }
+    }
+
+    /// Returns the longest time, including those that have not ended.
+    fn longest_with(&self, open: impl Iterator<Item = Duration>) -> Option<Reading> {
+        let open = open.max();
+        Some(Reading {
+            value: self.longest.max(open)?.as_secs_f64(),
+            is_open: open.is_some(),
+        })
+    }
+
+    fn bytes_sent(&self, world: &World) -> u64 {
+        let observers = self.observers.iter();
+        observers.map(|node| world.usage(node).bytes_sent()).sum()
+    }
+
+    /// Returns the time since a node crashed, if an observer has listed it as alive ever since.
+    fn unnoticed_for(&self, world: &World, node: usize) -> Option<Duration> {
+        let crashed = world.hosts[node].ended;
+        let is_unaware = |observer: usize| {
+            let view = world.node(observer).filter(|_| observer != node);
+            let member = view.and_then(|view| view.member(world.name(node)));
+            world.is_up_since(observer, crashed)
+                && member.is_some_and(|member| member.status() == Status::Alive)
+        };
+        let mut observers = self.observers.iter();
+        observers
+            .any(is_unaware)
+            .then(|| world.now().since(crashed))
+    }
+
+    fn on_member_event(&mut self, seen: &Observation<'_>, change: &MemberEvent) {
+        if !matches!(change.kind, MemberEventKind::Update | MemberEventKind::Reap) {
+            self.last_change = seen.at;
+        }
+        let subject = seen
+            .index_of(&change.member)
+            .filter(|&node| change.kind == MemberEventKind::Failed && self.subjects.contains(node));
+        let Some(subject) = subject else {
+            return;
+        };
+        let host = &seen.world.hosts[subject];
+        if self.crashed.contains(subject) {
+            if seen.world.is_up_since(seen.node, host.ended) {
+                self.longest = self.longest.max(Some(seen.at.since(host.ended)));
+            }
+        } else if host.is_up() && !host.leaving {
+            self.false_failures += 1;
+        }
+    }
+
+    fn observe_members(&mut self, seen: &Observation<'_>) {
+        match seen.what {
+            What::Done(Operation::Crash) if self.subjects.contains(seen.node) => {
+                self.crashed.insert(seen.node);
+            }
+            What::Started { .. } if self.crashed.contains(seen.node) => {
+                self.crashed.remove(seen.node);
+                self.longest = self.longest.max(self.unnoticed_for(seen.world, seen.node));
+            }
+            What::Event(Event::Member(change)) if self.observers.contains(seen.node) => {
+                self.on_member_event(seen, change);
+            }
+            _ => {}
+        }
+    }
+
+    fn observe_events(&mut self, seen: &Observation<'_>) {
+        match seen.what {
+            What::Sent {
+                ltime,
+                name,
+                payload,
+            } if self.subjects.contains(seen.node) => {
+                self.ledger.send(seen, ltime, name, payload);
+            }
+            What::Event(Event::User(event)) if self.observers.contains(seen.node) => {
+                if let Receipt::InOrder(id) | Receipt::Late(id, _) =
+                    self.ledger.deliver(seen, event)
+                    && seen.world.is_up_since(seen.node, self.ledger.events[id].at)
+                {
+                    let took = seen.at.since(self.ledger.events[id].at);
+                    self.longest = self.longest.max(Some(took));
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Check for Gauge {
+    describe!(
+        Self::NAME,
+        STARTED | SENT | MEMBER_EVENTS | OTHER_EVENTS | OPERATIONS
+    );
+
+    fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
+        match self.figure {
+            Figure::EventLatency => self.observe_events(seen),
+            _ => self.observe_members(seen),
+        }
+        Ok(())
+    }
+
+    fn sample(&mut self, world: &World) {
+        if self.figure == Figure::Traffic {
+            self.sent.push((world.now(), self.bytes_sent(world)));
+        }
+    }
+}
