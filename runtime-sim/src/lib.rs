@@ -66,6 +66,7 @@ mod executor;
 mod explain;
 mod faults;
 mod foreign;
+mod kept;
 mod log;
 mod offspring;
 mod process;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::num::NonZeroUsize;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serf_runtime::testing::{self, Attempt, Purpose, SeedError};
@@ -12,6 +13,7 @@ use serf_sim::scenario::model::Model;
 use tracing::{Dispatch, dispatcher};
 
 use crate::checks::CONCLUSIVE;
+use crate::kept::Kept;
 use crate::shrink::{shrink, signature};
 use crate::simulation::Simulation;
 
@@ -26,7 +28,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 ///
 /// | Environment variable | Effect |
 /// |---|---|
-/// | `SERF_SEEDS` | Replaces the range: `7` runs one seed, and `0..1000` a thousand |
+/// | `SERF_SEEDS` | Replaces the range: `7` runs one seed, `0..1000` a thousand, and `3,17,100..200` a list |
 /// | `SERF_SHARD` | `0/4` to `3/4` each run every fourth seed |
 /// | `SERF_TIME_BUDGET` | `10m` starts no further seed after ten minutes |
 /// | `SERF_THREADS` | The number of threads, unless the test sets it |
@@ -36,6 +38,7 @@ pub struct Sweep {
     seeds: Range<u64>,
     threads: Option<NonZeroUsize>,
     shrink_runs: usize,
+    failures: Option<PathBuf>,
 }
 
 impl Sweep {
@@ -45,6 +48,7 @@ impl Sweep {
             seeds,
             threads: None,
             shrink_runs: SHRINK_RUNS,
+            failures: None,
         }
     }
 
@@ -60,6 +64,15 @@ impl Sweep {
         self
     }
 
+    /// Keeps a failure in this directory, as a shrunk scenario with the rate at which up to 200 fresh seeds fail.
+    ///
+    /// The sweep first runs each scenario of the directory, with enough seeds to show that its failure is gone,
+    /// unless `SERF_SEEDS` is a single seed. Give each test a directory of its own, and commit it.
+    pub fn failures(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.failures = Some(directory.into());
+        self
+    }
+
     /// Runs each seed's `scenario` on a new `simulation`. Create all state of the test inside that function.
     ///
     /// # Errors
@@ -68,7 +81,8 @@ impl Sweep {
     /// or a check looks only for nodes that are down.
     ///
     /// # Panics
-    /// Panics if an environment variable is malformed, or there is no seed to run.
+    /// Panics if an environment variable is malformed, there is no seed to run, or a file of the
+    /// [failures](Self::failures) is no scenario.
     pub fn run<S: 'static>(
         self,
         scenario: impl Fn(u64) -> Trial + Sync,
@@ -81,6 +95,17 @@ impl Sweep {
             })?;
             Ok(())
         };
+        let directory = self
+            .failures
+            .as_deref()
+            .filter(|_| !testing::repeats_one_seed());
+        let threads = testing::thread_count(self.threads);
+        let kept = directory.map(|directory| Kept { directory, threads });
+        let rerun = |kept: &Kept<'_>| kept.rerun(|trial, seed| run(trial, seed, seed));
+        if let Some((failure, trial)) = kept.as_ref().and_then(rerun) {
+            let shrunk = Some((trial, failure.seed));
+            return Err(SweepError(Box::new(Found { failure, shrunk })));
+        }
         let test = |seed| run(&scenario(seed), seed, seed);
         let Err(failure) = testing::sweep_in_parallel(self.seeds.clone(), self.threads, test)
         else {
@@ -93,7 +118,19 @@ impl Sweep {
             };
             self.investigate(failure.clone(), scenario(failure.seed).model(), &attempt)
         });
-        Err(errors.swap_remove(0))
+        let mut error = errors.swap_remove(0);
+        if let Some((kept, (trial, _))) = kept.zip(error.shrunk()) {
+            let names = trial.names();
+            let wanted = signature(&failure.reason, &names);
+            let outcome = kept.keep(&trial.model(), failure.seed, |seed| {
+                let attempt = Attempt::run(Purpose::Rerun, || run(trial, seed, failure.seed));
+                attempt
+                    .failure()
+                    .is_some_and(|reason| signature(reason, &names) == wanted)
+            });
+            error.0.failure.details += &format!("\n\n{outcome}");
+        }
+        Err(error)
     }
 
     fn investigate(

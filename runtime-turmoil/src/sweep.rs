@@ -14,7 +14,7 @@ use serf_runtime::testing;
 ///
 /// | Environment variable | Effect |
 /// |---|---|
-/// | `SERF_SEEDS` | Replaces the range: `7` runs one seed, and `0..1000` a thousand |
+/// | `SERF_SEEDS` | Replaces the range: `7` runs one seed, `0..1000` a thousand, and `3,17,100..200` a list |
 /// | `SERF_SHARD` | `0/4` to `3/4` each run every fourth seed |
 /// | `SERF_TIME_BUDGET` | `10m` starts no further seed after ten minutes |
 ///

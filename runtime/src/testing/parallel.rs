@@ -28,14 +28,12 @@ pub fn sweep_in_parallel(
     threads: Option<NonZeroUsize>,
     test: impl Fn(u64) -> TestResult + Sync,
 ) -> Result<(), SeedError> {
-    let threads = threads.or_else(seeds::threads);
-    let threads = threads.or_else(|| thread::available_parallelism().ok());
     let seeds = Seeds::select(range);
     let first = seeds.first;
     let seeds = Mutex::new(seeds);
     let failures = Mutex::new(BTreeMap::new());
     // Seeds are taken in order and always finished, so no seed below a failure is skipped.
-    on_threads(threads.map_or(1, NonZeroUsize::get), || {
+    on_threads(thread_count(threads), || {
         while lock(&failures).is_empty() {
             let Some(seed) = lock(&seeds).take() else {
                 return;
@@ -52,6 +50,14 @@ pub fn sweep_in_parallel(
     }
     lock(&seeds).finish();
     Ok(())
+}
+
+/// Returns the number of threads that the test asks for, or else the environment, or else one for each core.
+#[must_use]
+pub fn thread_count(wanted: Option<NonZeroUsize>) -> usize {
+    let threads = wanted.or_else(seeds::threads);
+    let threads = threads.or_else(|| thread::available_parallelism().ok());
+    threads.map_or(1, NonZeroUsize::get)
 }
 
 /// Calls `work` on each of `count` new threads. They have the caller's name, which is that of its test.

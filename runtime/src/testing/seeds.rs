@@ -2,11 +2,12 @@
 
 use std::env;
 use std::io::{self, Write as _};
-use std::iter::StepBy;
+use std::iter::{Flatten, StepBy};
 use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
+use std::vec;
 
 pub(super) const SEEDS: &str = "SERF_SEEDS";
 const SHARD: &str = "SERF_SHARD";
@@ -18,7 +19,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The seeds that are left, in ascending order.
 #[derive(Debug)]
 pub(super) struct Seeds {
-    remaining: StepBy<Range<u64>>,
+    remaining: Flatten<vec::IntoIter<StepBy<Range<u64>>>>,
     pub(super) first: u64,
     total: u64,
     passed: u64,
@@ -30,25 +31,37 @@ pub(super) struct Seeds {
 impl Seeds {
     /// Applies the environment to a range. Panics if a variable is malformed, or no seed is left.
     pub(super) fn select(range: Range<u64>) -> Self {
-        let one_seed = env::var(SEEDS).is_ok_and(|text| text.parse::<u64>().is_ok());
-        let range =
-            variable(SEEDS, "a seed or a range such as 0..100", parse_range).unwrap_or(range);
-        assert!(!range.is_empty(), "there is no seed in {range:?}");
+        let expected = "a seed, a range such as 0..100, or a list such as 3,17,100..200";
+        let ranges = variable(SEEDS, expected, parse_list).unwrap_or_else(|| Vec::from([range]));
+        for range in &ranges {
+            assert!(!range.is_empty(), "there is no seed in {range:?}");
+        }
         // The command that repeats a seed must work in the environment of any shard.
         let shard = variable(SHARD, "I/N with I less than N, such as 0/4", parse_shard)
-            .filter(|_| !one_seed);
+            .filter(|_| !repeats_one_seed());
         let (shard, shards) = shard.unwrap_or((0, 1));
-        let first = range
-            .start
-            .saturating_add((shard + shards - range.start % shards) % shards);
-        assert!(
-            first < range.end,
-            "shard {shard}/{shards} has no seed of {range:?}: use more seeds or fewer shards"
-        );
+        let mut remaining = Vec::new();
+        let mut total = 0;
+        // Overlapping ranges have each seed once.
+        let mut covered = 0;
+        for range in &ranges {
+            let start = range.start.max(covered);
+            let first = start.saturating_add((shard + shards - start % shards) % shards);
+            remaining.push((first..range.end).step_by(shards as usize));
+            total += range.end.saturating_sub(first).div_ceil(shards);
+            covered = covered.max(range.end);
+        }
+        let remaining = remaining.into_iter().flatten();
+        let Some(first) = remaining.clone().next() else {
+            let listed = Vec::from_iter(ranges.iter().map(|range| format!("{range:?}"))).join(",");
+            panic!(
+                "shard {shard}/{shards} has no seed of {listed}: use more seeds or fewer shards"
+            );
+        };
         Self {
-            remaining: (first..range.end).step_by(shards as usize),
+            remaining,
             first,
-            total: (range.end - first).div_ceil(shards),
+            total,
             passed: 0,
             budget: variable(TIME_BUDGET, "a time such as 90s, 10m or 2h", parse_time),
             began: Instant::now(),
@@ -99,6 +112,12 @@ pub fn show_progress(line: &str) {
     let _ = writeln!(io::stderr(), "{test}: {line}");
 }
 
+/// Returns `true` if the environment selects a single seed, as the command of a failure does.
+#[must_use]
+pub fn repeats_one_seed() -> bool {
+    env::var(SEEDS).is_ok_and(|text| text.parse::<u64>().is_ok())
+}
+
 /// Returns the number of threads that the environment asks for.
 pub(super) fn threads() -> Option<NonZeroUsize> {
     variable(THREADS, "a number above 0", |text| text.parse().ok())
@@ -108,6 +127,16 @@ fn variable<T>(name: &str, expected: &str, parse: fn(&str) -> Option<T>) -> Opti
     let text = env::var_os(name)?;
     let text = text.to_string_lossy();
     Some(parse(&text).unwrap_or_else(|| panic!("{name} is '{text}', expected {expected}")))
+}
+
+/// Returns the ranges of a list, in the order of their starts.
+fn parse_list(text: &str) -> Option<Vec<Range<u64>>> {
+    let items = text.trim_end_matches(',').split(',');
+    let mut ranges = items
+        .map(|item| parse_range(item.trim()))
+        .collect::<Option<Vec<_>>>()?;
+    ranges.sort_by_key(|range| range.start);
+    Some(ranges)
 }
 
 fn parse_range(text: &str) -> Option<Range<u64>> {

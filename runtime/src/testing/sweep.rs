@@ -17,7 +17,7 @@ use super::transcript::Purpose;
 ///
 /// | Environment variable | Effect |
 /// |---|---|
-/// | `SERF_SEEDS` | Replaces the range: `7` runs one seed, and `0..1000` a thousand |
+/// | `SERF_SEEDS` | Replaces the range: `7` runs one seed, `0..1000` a thousand, and `3,17,100..200` a list |
 /// | `SERF_SHARD` | `0/4` to `3/4` each run every fourth seed |
 /// | `SERF_TIME_BUDGET` | `10m` starts no further seed after ten minutes |
 ///
@@ -41,7 +41,10 @@ pub fn sweep(
 }
 
 /// Runs a seed. If it fails, or with `repeats_a_pass`, also checks that it repeats.
-pub(super) fn judge(
+///
+/// # Errors
+/// Returns why the seed failed.
+pub fn judge(
     seed: u64,
     repeats_a_pass: bool,
     mut test: impl FnMut() -> TestResult,
@@ -72,11 +75,17 @@ pub(super) fn judge(
 /// Cargo names the package in the environment, and the test harness names the thread after the test.
 #[must_use]
 pub fn command(seed: u64) -> String {
+    format!("{SEEDS}={seed} {}", command_of_test())
+}
+
+/// Returns the shell command that runs the current test with all its seeds.
+#[must_use]
+pub fn command_of_test() -> String {
     let package = env::var("CARGO_PKG_NAME").map_or(String::new(), |it| format!(" -p {it}"));
     let thread = thread::current();
     let test = thread.name().filter(|name| *name != "main");
     let test = test.map_or(String::new(), |name| format!(" --exact {name}"));
-    format!("{SEEDS}={seed} cargo test{package} -- --include-ignored --nocapture{test}")
+    format!("cargo test{package} -- --include-ignored --nocapture{test}")
 }
 
 /// The first failure of a [`sweep()`]. `Debug` prints the same as `Display`, so a test can return it.

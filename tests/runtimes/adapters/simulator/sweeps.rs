@@ -90,6 +90,34 @@ fn a_failure_is_shrunk_and_printed_alike_on_any_number_of_threads() {
 }
 
 #[test]
+fn a_kept_failure_fails_the_next_sweep_until_it_is_fixed() {
+    let directory = tempfile::tempdir().unwrap();
+    let sweep = |faults: &str, least: usize| {
+        let needs_nodes = || {
+            stateless(async |_| Ok(())).every(5 * SECOND, move |cluster| {
+                if cluster.iter().count() < least {
+                    return Err("too few are up".into());
+                }
+                Ok(())
+            })
+        };
+        let sweep = Sweep::new(0..1).failures(directory.path().join("kept"));
+        sweep.run(|_| scenario(2, faults), needs_nodes)
+    };
+    let found = sweep("fault = [{ at = '1s', crash.nodes = 1 }]", 2).unwrap_err();
+    assert_mentions(
+        &found.to_string(),
+        &["seed-0.toml: it fails with 10 of 10 fresh seeds"],
+    );
+    let again = sweep("", 2).unwrap_err();
+    assert_mentions(
+        &again.to_string(),
+        &["seed-0.toml still fails", "repeat it with: cargo test"],
+    );
+    sweep("", 1).unwrap();
+}
+
+#[test]
 fn shrinking_keeps_the_fault_without_which_another_bug_shows() {
     let two_bugs = || {
         stateless(async |_| Ok(())).every(5 * SECOND, |cluster| match cluster.iter().count() {
@@ -155,6 +183,8 @@ fn the_environment_selects_a_shard_and_a_time_budget() {
     assert_mentions(&hurried, &["1 of 7 seeds passed", "is used up"]);
     let empty = output_with(&[("SERF_SHARD", "8/9")]);
     assert_mentions(&empty, &["has no seed", "FAILED"]);
+    let listed = output_with(&[("SERF_SEEDS", "9,2..5,4,3..6"), ("SERF_SHARD", "1/2")]);
+    assert_mentions(&listed, &["3 of 3 seeds passed"]);
     let malformed = output_with(&[("SERF_TIME_BUDGET", "soon")]);
     assert_mentions(&malformed, &["expected a time", "FAILED"]);
 }
