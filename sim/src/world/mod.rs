@@ -28,7 +28,7 @@ mod setup;
 mod truth;
 mod views;
 
-use serf_core::Params;
+use serf_core::{Instant, Params};
 
 pub(crate) use check::Checks;
 pub use check::{Check, Tally};
@@ -75,6 +75,8 @@ pub struct World {
     /// Set while a negligible fault is being scheduled or applied. It disturbs no node and no network, so
     /// the checks go on as if it were not there.
     pub(crate) is_negligible: bool,
+    /// When the network changes to another seed, and that seed.
+    branch: Option<(Instant, u64)>,
 }
 
 impl World {
@@ -92,6 +94,7 @@ impl World {
             grace: Grace::default(),
             excuses: Excuses::default(),
             is_negligible: false,
+            branch: None,
         }
     }
 
