@@ -153,11 +153,12 @@ pub enum StreamFailure {
     /// The peer's admission control rejected this node. [`Event::Declined`]
     /// has the reason.
     NotAdmitted,
-    /// The receiver's application has too many unread messages.
+    /// The receiver's application has too many unread messages or requests.
     QueueFull,
     /// The sender [cancelled](crate::Node::cancel_send) the message.
     Cancelled,
-    /// The receiver of a message or request was marked as failed, or left.
+    /// The receiver of a message or request was marked as failed or left, or has restarted since it
+    /// accepted the request.
     MemberGone,
     /// The receiver's application does not handle requests.
     NoHandler,
@@ -230,7 +231,8 @@ pub enum Outcome {
         /// Whether the broadcast finished within `broadcast_timeout`.
         ///
         /// A tree broadcast finishes when this node's responsive children have acknowledged it. A
-        /// gossiped message finishes at its retransmit limit, or immediately if there are no peers.
+        /// gossiped message finishes at its retransmit limit, or immediately if there are no peers. A leave
+        /// also needs the ack of a member, unless all peers are leaving or gone.
         complete: bool,
         /// The number of copies acknowledged by children, or sent by gossip, so far.
         packets: u32,

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock::LamportTime;
 use crate::member::{InvalidName, Member, Name, Versions};
 use crate::query::Query;
+use crate::time::Instant;
 use crate::user_event::UserEvent;
 
 /// A notification for the application.
@@ -172,7 +173,29 @@ pub struct Request {
     pub payload: Arc<[u8]>,
     /// How long the requester waits, counted from when it sent the request.
     pub timeout: Duration,
+    /// When the requester gives up, on the receiving node's clock. It counts the timeout from the request's
+    /// arrival, so it is late by the time in transit.
+    #[serde(default = "no_deadline")]
+    pub deadline: Instant,
     pub(crate) id: u64,
+}
+
+const fn no_deadline() -> Instant {
+    Instant::FAR_FUTURE
+}
+
+/// What a node does with the direct messages that arrive; see [`Node::set_message_intake`](crate::Node::set_message_intake).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum MessageIntake {
+    /// It accepts them.
+    #[default]
+    Open,
+    /// It accepts none for now. A sender tries once more, and then fails with
+    /// [`QueueFull`](crate::StreamFailure::QueueFull).
+    Paused,
+    /// It refuses them at once with that error.
+    Closed,
 }
 
 /// The reason why a node is excluded from the membership.

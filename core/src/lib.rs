@@ -181,7 +181,7 @@ pub use config::{Config, ConfigError, Identity, Lifeguard, Params};
 pub use coordinate::Coordinate;
 pub use dissemination::{Dissemination, GossipReason};
 pub use error::{CommandError, SizeError};
-pub use event::{Cause, Event, Exclusion, MemberEvent, MemberEventKind, Request};
+pub use event::{Cause, Event, Exclusion, MemberEvent, MemberEventKind, MessageIntake, Request};
 pub use events::coalesce;
 pub use intent::Intent;
 pub use keyring::report::{KeyOperation, KeyReport};

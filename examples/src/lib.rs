@@ -7,7 +7,8 @@
 //!
 //! The first two are there as `chat-tokio`, `chat-smol`, `chat-glommio` and so on, and they mix in one
 //! cluster. `std-threads` is a member that uses no runtime, only `serf-core` and the standard
-//! library; `placement-glommio` shows where nodes can live with one thread per core.
+//! library; `placement-glommio` shows where nodes can live with one thread per core, and
+//! `sharded-compio` divides the requests of one node among all cores.
 //!
 //! ```text
 //! cargo run -p serf-examples --bin chat-tokio -- anna 127.0.0.1:7946

@@ -96,13 +96,17 @@ fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     panic!("in vain: {what}");
 }
 
-/// Whether the programs on glommio run here.
-fn glommio_runs() -> bool {
+/// Returns the paths of the chat and the cache on glommio, if they are built and run here.
+fn on_glommio() -> Option<[&'static str; 2]> {
+    #[cfg(feature = "glommio")]
     match serf_glommio::check() {
-        Ok(()) => return true,
+        Ok(()) => {
+            let chat = env!("CARGO_BIN_EXE_chat-glommio");
+            return Some([chat, env!("CARGO_BIN_EXE_cache-glommio")]);
+        }
         Err(why) => serf_test_support::skip_part(&format!("glommio: {why}")),
     }
-    false
+    None
 }
 
 #[test]
@@ -122,9 +126,8 @@ fn a_chat_is_heard_on_every_runtime_and_without_one() {
             &["std", &three, &one],
         ),
     ];
-    if glommio_runs() {
+    if let Some([path, _]) = on_glommio() {
         let args = ["glommio", &four, &one];
-        let path = env!("CARGO_BIN_EXE_chat-glommio");
         others.push(Program::start(path, "glommio", &args));
     }
     for other in &others {
@@ -151,8 +154,8 @@ fn a_value_stays_reachable_when_members_leave() {
     let [one, two, three] = ["1", "2", "3"].map(|i| format!("127.86.2.{i}:7946"));
     let mut first = Program::start(env!("CARGO_BIN_EXE_cache-tokio"), "tokio", &["tokio", &one]);
     first.answers("stats", "1 members");
-    let (third, name) = if glommio_runs() {
-        (env!("CARGO_BIN_EXE_cache-glommio"), "glommio")
+    let (third, name) = if let Some([_, path]) = on_glommio() {
+        (path, "glommio")
     } else {
         (env!("CARGO_BIN_EXE_cache-tokio"), "again")
     };
@@ -232,6 +235,7 @@ fn instances_agree_where_keys_belong_forget_what_changed_and_answer() {
     }
 }
 
+#[cfg(feature = "glommio")]
 #[serf_test_macros::needs(io_uring)]
 #[test]
 fn nodes_share_an_executor_and_have_one_each() {
@@ -241,6 +245,23 @@ fn nodes_share_an_executor_and_have_one_each() {
     program.says("core-0 joined");
     let cores = thread::available_parallelism().unwrap();
     program.says(&format!("{cores} of {cores} cores seen"));
+    program.leaves();
+}
+
+#[test]
+fn a_key_is_counted_by_one_core_and_all_keys_by_several() {
+    let path = env!("CARGO_BIN_EXE_sharded-compio");
+    let mut program = Program::start(path, "sharded", &["one", "127.86.10.1:0"]);
+    let mut cores = std::collections::BTreeSet::new();
+    for key in 0..40 {
+        for count in 1..=2 {
+            program.types(&format!("key-{key}"));
+            let line = program.says(&format!("key-{key}: {count} at one, core "));
+            cores.extend(line.rsplit(' ').next().map(str::to_owned));
+        }
+    }
+    let available = thread::available_parallelism().unwrap().get();
+    assert!(cores.len() >= available.min(2), "{cores:?}");
     program.leaves();
 }
 
@@ -267,6 +288,7 @@ fn a_program_that_cannot_run_says_why_in_words() {
     }
 }
 
+#[cfg(feature = "glommio")]
 #[serf_test_macros::needs(io_uring)]
 #[test]
 fn where_too_little_memory_may_be_locked_the_program_says_how_to_raise_the_limit() {

@@ -1,4 +1,4 @@
-//! A handle that is local to its node's executor.
+//! A handle that is local to one executor.
 
 use std::marker::PhantomData;
 use std::ops::Deref;
@@ -6,9 +6,9 @@ use std::rc::Rc;
 
 use serf_runtime::Handle;
 
-/// A handle to a node on the current executor. Clones are cheap and refer to the same node.
+/// A handle whose timers and tasks run on the current executor. Clones are cheap and refer to the same node.
 ///
-/// It has all the methods of [`Handle`], but is not `Send`. The node runs on the same thread, so
+/// It has all the methods of [`Handle`], but is not `Send`. They may need the same thread, so
 /// blocking that thread on one of these methods deadlocks. Use [`remote`](Self::remote) for other
 /// threads.
 ///
@@ -31,7 +31,7 @@ impl LocalHandle {
         }
     }
 
-    /// Returns a handle that can be used from any thread or runtime.
+    /// Returns a handle that can be used from any thread or runtime. Its timers and tasks stay on this executor.
     ///
     /// The node runs as long as its executor does and a handle of either kind exists.
     #[must_use]

@@ -35,7 +35,9 @@
 //!
 //! A node's event loop, sockets and streams stay on the executor that called [`bind`], as does its
 //! [`LocalHandle`]. [`LocalHandle::remote`] returns a [`Handle`] with the same methods for other
-//! threads and runtimes.
+//! threads and runtimes. Another executor passes that to [`attach`], which keeps the handle's timers and tasks on its own
+//! core, and takes its share of the requests from [`Handle::subscribe_shared`]. When the node's executor is dropped, the
+//! node ends with [`EndError::Interrupted`].
 //!
 //! An executor can run any number of nodes. A task that does not yield stalls the nodes on its
 //! executor. The event loop runs in the task queue that called `bind`, so use a queue with
@@ -54,6 +56,12 @@
 //! is missing. Nodes do not use the memory that an executor registers for file I/O, so
 //! [`io_memory`](glommio::LocalExecutorBuilder::io_memory) can be as small as a few pages.
 //!
+//! # Limits of glommio
+//!
+//! Its last release is from March 2024; `serf-compio` is for a thread-per-core runtime that is maintained. glommio 0.9
+//! does not build against musl, and its build script needs `git`. If it fails on `struct open_how` with a recent glibc,
+//! the reported workaround is `CFLAGS="-D_GNU_SOURCE -include linux/openat2.h"`.
+//!
 //! # Licence
 //!
 //! glommio's dependency `bitmaps` is under the Mozilla Public License 2.0. All others have
@@ -65,6 +73,8 @@ mod available;
 mod handle;
 #[cfg(target_os = "linux")]
 mod sockets;
+#[cfg(target_os = "linux")]
+mod tasks;
 
 #[cfg(target_os = "linux")]
 use serf_runtime::adapter::{Resolver, Started, start};
@@ -107,6 +117,22 @@ pub async fn bind_with_events(options: Options) -> Result<(LocalHandle, Events),
         events,
         event_loop,
     } = start(Glommio, options, Resolver::system()).await?;
-    glommio::spawn_local(event_loop.run()).detach();
+    tasks::spawn(event_loop.run());
     Ok((LocalHandle::new(handle), events))
+}
+
+/// Returns a handle to `node` whose timers and tasks run on the current executor. Call this once on each other core.
+///
+/// The handle's [`sleep`](Handle::sleep), [`timeout`](Handle::timeout) and [`spawn`](Handle::spawn), and the timeouts of
+/// its requests, do not involve the node's thread. Its clones share that. The node may run on any runtime. If this
+/// executor ends first, the handle uses the node's timers and tasks.
+///
+/// # Panics
+/// Panics if called outside a glommio executor.
+#[cfg(target_os = "linux")]
+#[must_use]
+pub fn attach(node: &Handle) -> LocalHandle {
+    let (handle, serving) = adapter::attach(Glommio, node);
+    tasks::spawn(serving);
+    LocalHandle::new(handle)
 }

@@ -10,7 +10,7 @@
 use std::cell::RefCell;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::{FromRawFd as _, IntoRawFd as _};
+use std::os::fd::{AsRawFd as _, BorrowedFd, FromRawFd as _, IntoRawFd as _};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use futures_lite::future::{or, poll_fn};
 use futures_lite::io::{AsyncRead as _, AsyncWrite as _};
 use glommio::net::{TcpListener, TcpStream, UdpSocket};
+use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvFlags, SendFlags, recvfrom, sendto};
 use serf_runtime::adapter;
 
@@ -67,7 +68,7 @@ impl adapter::Runtime for Glommio {
     }
 
     fn spawn(&self, task: adapter::Task<Self>) {
-        glommio::spawn_local(task.run()).detach();
+        crate::tasks::spawn(task.run());
     }
 
     async fn yield_now(&self) {
@@ -108,15 +109,29 @@ impl adapter::Datagrams for Datagrams {
         Ok(sendto(&self.direct, bytes, SendFlags::DONTWAIT, &to)?)
     }
 
-    /// Ends the peek with an empty datagram, because the kernel holds the address until then.
     async fn close(mut self) {
-        if self.peek.is_none() {
-            return;
+        if self.interrupt() {
+            within(CLOSE_TIMEOUT, self.readable()).await;
         }
-        if let Ok(own) = self.direct.local_addr() {
-            let _ = self.try_send(&[], reachable(own));
+    }
+}
+
+impl Datagrams {
+    /// Ends the peek with an empty datagram, because the kernel holds the address until then. Returns `false` if
+    /// there is no peek.
+    fn interrupt(&self) -> bool {
+        if self.peek.is_some()
+            && let Ok(own) = self.direct.local_addr()
+        {
+            let _ = sendto(&self.direct, &[], SendFlags::DONTWAIT, &reachable(own));
         }
-        within(CLOSE_TIMEOUT, self.readable()).await;
+        self.peek.is_some()
+    }
+}
+
+impl Drop for Datagrams {
+    fn drop(&mut self) {
+        self.interrupt();
     }
 }
 
@@ -148,14 +163,27 @@ impl adapter::Listener for Listener {
         }
     }
 
-    /// Ends the pending accept, because the kernel holds the address until then. Closes any
-    /// connection that it returns.
+    /// Closes any connection that the pending accept returns.
     async fn close(mut self) {
-        if self.accept.is_none() {
-            return;
+        if self.interrupt() {
+            within(CLOSE_TIMEOUT, self.accept()).await;
         }
-        let _ = rustix::net::shutdown(&self.direct, rustix::net::Shutdown::Both);
-        within(CLOSE_TIMEOUT, self.accept()).await;
+    }
+}
+
+impl Listener {
+    /// Ends the pending accept, because the kernel holds the address until then. Returns `false` if there is none.
+    fn interrupt(&self) -> bool {
+        if self.accept.is_some() {
+            let _ = rustix::net::shutdown(&self.direct, rustix::net::Shutdown::Both);
+        }
+        self.accept.is_some()
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        self.interrupt();
     }
 }
 
@@ -163,6 +191,7 @@ pub(crate) struct Stream(RefCell<TcpStream>);
 
 impl Stream {
     fn new(socket: TcpStream) -> io::Result<Self> {
+        close_on_exec(&socket)?;
         socket.set_nodelay(true)?;
         Ok(Self(RefCell::new(socket)))
     }
@@ -219,4 +248,12 @@ fn ring_udp(socket: std::net::UdpSocket) -> UdpSocket {
 fn ring_listener(socket: std::net::TcpListener) -> TcpListener {
     // SAFETY: the descriptor is open, and nothing else owns it any more.
     unsafe { TcpListener::from_raw_fd(socket.into_raw_fd()) }
+}
+
+/// Keeps child processes from inheriting a connection. glommio accepts a waiting one without this flag.
+#[allow(unsafe_code, reason = "glommio lends a socket only by its number")]
+fn close_on_exec(socket: &TcpStream) -> io::Result<()> {
+    // SAFETY: `socket` owns the descriptor, and outlives the borrow.
+    let descriptor = unsafe { BorrowedFd::borrow_raw(socket.as_raw_fd()) };
+    Ok(fcntl_setfd(descriptor, FdFlags::CLOEXEC)?)
 }

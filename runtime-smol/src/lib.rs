@@ -52,8 +52,8 @@ pub async fn bind_with_events(options: Options) -> Result<(Handle, Events), Bind
     run(Smol::default(), options).await
 }
 
-/// Starts a node like [`bind`] on the given executor, which the caller must run. The node keeps the
-/// executor alive until it stops.
+/// Starts a node like [`bind`] on the given executor, which the caller must run. If the executor is
+/// dropped, the node ends with [`EndError::Interrupted`].
 ///
 /// # Errors
 /// See [`bind`].
@@ -73,7 +73,29 @@ pub async fn bind_with_events_on(
     executor: Arc<Executor<'static>>,
     options: Options,
 ) -> Result<(Handle, Events), BindError> {
-    run(Smol::on(executor), options).await
+    run(Smol::on(&executor), options).await
+}
+
+/// Returns a handle to `node` whose timers and tasks run on smol's global executor.
+///
+/// The handle's [`sleep`](Handle::sleep), [`timeout`](Handle::timeout) and [`spawn`](Handle::spawn), and the timeouts of
+/// its requests, do not involve the node's thread. Its clones share that. The node may run on any runtime. If this
+/// executor ends first, the handle uses the node's timers and tasks.
+#[must_use]
+pub fn attach(node: &Handle) -> Handle {
+    attach_to(Smol::default(), node)
+}
+
+/// Returns a handle like [`attach`] for the given executor, which the caller must run.
+#[must_use]
+pub fn attach_on(executor: &Arc<Executor<'static>>, node: &Handle) -> Handle {
+    attach_to(Smol::on(executor), node)
+}
+
+fn attach_to(runtime: Smol, node: &Handle) -> Handle {
+    let (handle, serving) = adapter::attach(runtime.clone(), node);
+    runtime.detach(serving);
+    handle
 }
 
 async fn run(runtime: Smol, options: Options) -> Result<(Handle, Events), BindError> {

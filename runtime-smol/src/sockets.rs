@@ -3,25 +3,27 @@
 use std::io;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use serf_runtime::adapter;
 use smol::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use smol::{Async, Executor};
 
-/// A smol executor: the global one, or the application's.
+/// A smol executor: the global one, or the application's. The reference is weak, because the executor owns the tasks
+/// that hold it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Smol(Option<Arc<Executor<'static>>>);
+pub(crate) struct Smol(Option<Weak<Executor<'static>>>);
 
 impl Smol {
-    pub(crate) fn on(executor: Arc<Executor<'static>>) -> Self {
-        Self(Some(executor))
+    pub(crate) fn on(executor: &Arc<Executor<'static>>) -> Self {
+        Self(Some(Arc::downgrade(executor)))
     }
 
     pub(crate) fn detach(&self, future: impl Future<Output = ()> + Send + 'static) {
-        match &self.0 {
-            Some(executor) => executor.spawn(future).detach(),
+        match self.0.as_ref().map(Weak::upgrade) {
+            Some(Some(executor)) => executor.spawn(future).detach(),
+            Some(None) => drop(future),
             None => smol::spawn(future).detach(),
         }
     }

@@ -63,6 +63,21 @@ pub async fn bind_with_events(options: Options) -> Result<(Handle, Events), Bind
     Ok((handle, events))
 }
 
+/// Returns a handle to `node` whose timers and tasks run on the current tokio runtime.
+///
+/// The handle's [`sleep`](Handle::sleep), [`timeout`](Handle::timeout) and [`spawn`](Handle::spawn), and the timeouts of
+/// its requests, do not involve the node's thread. Its clones share that. The node may run on any runtime. If this
+/// executor ends first, the handle uses the node's timers and tasks.
+///
+/// # Panics
+/// Panics if called outside a tokio runtime.
+#[must_use]
+pub fn attach(node: &Handle) -> Handle {
+    let (handle, serving) = adapter::attach(Tokio, node);
+    tokio::spawn(serving);
+    handle
+}
+
 /// Resolves names with tokio's resolver in a task of the current runtime.
 fn resolver() -> Resolver {
     // Outside of a runtime, `start` may have a better message.

@@ -2,7 +2,7 @@
 //!
 //! An adapter implements [`Runtime`] and the socket and timer traits. Its `bind` calls [`start`]
 //! and spawns [`EventLoop::run`]. There are no `Send` bounds: the loop's future is `Send` if the
-//! runtime's types are.
+//! runtime's types are. Its `attach` calls [`attach`] in the same way.
 //!
 //! An adapter for a simulated network also implements [`Simulated`], and calls [`start_simulated`].
 //!
@@ -18,5 +18,6 @@ pub use crate::platform::resolver::{Resolver, Resolving};
 pub use crate::platform::runtime::{Runtime, Task};
 pub use crate::platform::sockets::{Sockets, canonical, sendable, stream_failure};
 pub use crate::platform::tasks::tasks;
+pub use crate::start::attach::attach;
 pub use crate::start::{Bound, Simulated, Started, start, start_simulated};
 pub use serf_core::{Instant, StreamId, StreamInput};

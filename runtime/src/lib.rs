@@ -30,10 +30,13 @@
 //!
 //! | To | Use |
 //! |---|---|
+//! | join a cluster | [`Handle::join_with`] |
+//! | receive events, messages and requests | [`Handle::subscribe`] |
+//! | divide the requests among cores or tasks | [`Handle::subscribe_shared`] |
 //! | follow the members, or find the owner of a key | [`Handle::view`] |
 //! | reach all members | [`Handle::user_event`], [`Handle::query`] |
 //! | reach one member | [`Handle::send`], [`Handle::request`] |
-//! | share key-value state | [`Handle::set_state`], [`Handle::watch_state`] |
+//! | share key-value state | [`Handle::write_state`], [`Handle::watch_state`] |
 //! | use timers and tasks that also work in a simulation | [`Handle::sleep`], [`Handle::spawn`] |
 //! | keep data beside the node's own | [`files`] |
 //! | support another runtime | [`adapter`] |
@@ -65,7 +68,7 @@ pub use api::error::{
     AnswerError, BindError, CallError, JoinError, RequestError, SeedFailure, SeedFailureReason,
     SendError, Stopped,
 };
-pub use api::events::{EventFilter, Events, Lagged};
+pub use api::events::{EventFilter, Events, Lagged, Sharing};
 pub use api::options::{DEFAULT_PORT, Options};
 pub use api::query::Answers;
 pub use api::state::{StateChange, StateChanges, StateSnapshot, States};
@@ -74,7 +77,7 @@ pub use api::view::View;
 pub use api::watch::Snapshots;
 pub use files::{FileError, JournalLimits, SnapshotStatus};
 pub use getrandom::Error as EntropyError;
-pub use handle::{Handle, Joined, Left, ReloadError, Spawned, Spread, TimeoutError};
+pub use handle::{Handle, JoinOptions, Joined, Left, ReloadError, Spawned, Spread, TimeoutError};
 pub use serf_core;
 #[doc(hidden)]
 pub use serf_core::StateWrites as StateBatch;

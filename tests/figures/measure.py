@@ -45,6 +45,7 @@ UNTIMED = {
     "healing-with-limited-hosts",
     "estimates-of-false-failures",
     "the-regression-gate",
+    "requests-under-overload",
     "internals-the-core",
     "internals-lifeguard",
 }

@@ -145,7 +145,7 @@ impl Broadcast {
         };
         let class = match payload {
             Payload::Direct(_, DirectKind::Message) => Some(Class::Message),
-            Payload::Direct(..) => Some(Class::Call),
+            Payload::Direct(..) | Payload::Refusal { .. } => Some(Class::Call),
             _ => delta.map(|_| Class::Delta),
         };
         for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {

@@ -76,7 +76,7 @@ timers! {
     CatchUp,
     /// Push a large event to legacy members.
     LargeEvent,
-    /// Announce the departure of a leave.
+    /// Announce the departure of a leave, or repeat it.
     Depart,
     /// Stop after a leave.
     Stop,

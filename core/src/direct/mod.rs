@@ -9,8 +9,10 @@
 //!
 //! - `shortcut`: a kept stream instead of the link, for a busy peer
 //! - `receive`: delivery, and the filter for duplicates
+//! - `refusal`: ending a call whose answer cannot come
 
 mod receive;
+mod refusal;
 mod shortcut;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -30,6 +32,7 @@ use crate::context::Cx;
 use crate::context::peer::Peer;
 use crate::context::timers::Timer;
 use crate::error::{CommandError, SizeError};
+use crate::event::MessageIntake;
 use crate::limits::{MAX_COMMANDS, MAX_MESSAGE};
 use crate::member::Name;
 use crate::membership::Members;
@@ -67,8 +70,11 @@ pub(crate) struct Direct {
     needs_stream: bool,
     /// The messages that have found no kept stream since the last dial for one.
     missed_shortcuts: u32,
-    /// True while the application's message queue is full.
+    /// True while the application has room for neither messages nor requests.
     pub(crate) paused: bool,
+    pub(crate) message_intake: MessageIntake,
+    /// True once the node's departure is due. It then accepts no request, so that its replies come to an end.
+    pub(crate) is_departing: bool,
     /// Hashes of received messages: the current generation and the previous one.
     received: [BTreeSet<u64>; 2],
 }
@@ -101,6 +107,8 @@ pub(crate) struct Outgoing {
     was_sent: bool,
     /// When a request times out.
     deadline: Instant,
+    /// When a request fails, unless its restarted receiver confirms that it has it.
+    confirmation_due: Instant,
 }
 
 impl Direct {
@@ -185,6 +193,7 @@ impl Direct {
                 DirectKind::Request { timeout } => cx.now + timeout,
                 _ => Instant::FAR_FUTURE,
             },
+            confirmation_due: Instant::FAR_FUTURE,
         };
         let own = cx.name.clone();
         cx.timers.set_earlier(Timer::Direct, outgoing.deadline);
@@ -230,7 +239,8 @@ impl Direct {
             {
                 let message = message::Direct::new(id, &outgoing.to, &own, &outgoing.payload);
                 let peer = Peer::member(&record.profile, cx);
-                links.send(&peer, &Payload::Direct(message, outgoing.kind), cx);
+                let kind = outgoing.kind_at(cx.now);
+                links.send(&peer, &Payload::Direct(message, kind), cx);
             }
         }
     }
@@ -240,6 +250,7 @@ impl Direct {
         &'a mut self,
         id: u64,
         own: &'a Name,
+        now: Instant,
     ) -> Option<StreamMessage<'a>> {
         let outgoing = self.in_flight.get_mut(&id)?;
         // A receipt has released the stream while it connected.
@@ -248,7 +259,7 @@ impl Direct {
             outgoing.link_due = Instant::FAR_FUTURE;
         }
         let message = message::Direct::new(id, &outgoing.to, own, &outgoing.payload);
-        Some(match outgoing.kind {
+        Some(match outgoing.kind_at(now) {
             DirectKind::Message => StreamMessage::Direct(message),
             kind => StreamMessage::Call(message, kind),
         })
@@ -281,6 +292,7 @@ impl Direct {
             Ok(()) if matches!(outgoing.kind, DirectKind::Request { .. }) => {
                 outgoing.due = Instant::FAR_FUTURE;
                 outgoing.link_due = Instant::FAR_FUTURE;
+                outgoing.confirmation_due = Instant::FAR_FUTURE;
                 outgoing.payload = Arc::default();
                 self.released
                     .extend(outgoing.release(id, ack_grace(cx), cx));
@@ -320,12 +332,14 @@ impl Direct {
     pub(crate) fn on_timer(&mut self, transport: &mut Transport, cx: &mut Cx) {
         let now = cx.now;
         self.fail_if(None, |it| it.deadline <= now, StreamFailure::TimedOut, cx);
+        let is_unconfirmed = |it: &Outgoing| it.confirmation_due <= now;
+        self.fail_if(None, is_unconfirmed, StreamFailure::MemberGone, cx);
         self.needs_stream = true;
         self.open_streams(transport, cx);
         let times = self
             .in_flight
             .values()
-            .flat_map(|it| [it.due, it.link_due, it.deadline]);
+            .flat_map(|it| [it.due, it.link_due, it.deadline, it.confirmation_due]);
         let released = self.released.iter().map(|it| it.deadline);
         let next = times.chain(released).filter(|at| *at > now).min();
         cx.timers.set_first(Timer::Direct, next);
@@ -361,6 +375,11 @@ impl Direct {
                 self.needs_stream = true;
             }
         }
+    }
+
+    /// Returns `true` if a reply is in flight.
+    pub(crate) fn is_replying(&self) -> bool {
+        self.in_flight.values().any(|it| it.kind.is_reply())
     }
 
     /// Fails the messages that `select` accepts, of those to one peer or of all.
@@ -401,6 +420,17 @@ impl Direct {
 }
 
 impl Outgoing {
+    /// Returns the kind for a copy that is sent now: a request's timeout is what remains of it.
+    fn kind_at(&self, now: Instant) -> DirectKind {
+        match self.kind {
+            DirectKind::Request { .. } if self.deadline != Instant::FAR_FUTURE => {
+                let timeout = self.deadline.since(now);
+                DirectKind::Request { timeout }
+            }
+            kind => kind,
+        }
+    }
+
     fn plan_fallback_to_link(&mut self, cx: &mut Cx) {
         if self.fits_link {
             self.link_due = cx.now + fallback_delay(cx);

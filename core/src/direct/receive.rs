@@ -10,7 +10,8 @@ use super::Direct;
 use crate::action::StreamFailure;
 use crate::context::Cx;
 use crate::context::outbox::Output;
-use crate::event::{Event, Request};
+use crate::event::{Event, MessageIntake, Request};
+use crate::member::Name;
 use crate::membership::Members;
 use crate::wire::message::{self, DirectKind};
 
@@ -36,18 +37,22 @@ impl Direct {
         };
         let id = message.id;
         let from = sender.profile.name.clone();
-        let hash = xxh3_64_with_seed(from.as_bytes(), id);
-        if self.received.iter().any(|it| it.contains(&hash)) {
+        let hash = fingerprint(&from, id);
+        if self.has_accepted(&from, id) {
             cx.counters.duplicate_messages += 1;
             return Ok(());
         }
         let payload = Arc::from(message.payload);
         let event = match kind {
             DirectKind::Message => Event::Message { from, payload },
+            DirectKind::Request { .. } if self.is_departing => {
+                return Err(StreamFailure::MemberGone);
+            }
             DirectKind::Request { timeout } => Event::Request(Request {
                 from,
                 payload,
                 timeout,
+                deadline: cx.now + timeout,
                 id,
             }),
             // A reply ends its request, so it is idempotent and is never queued.
@@ -59,7 +64,8 @@ impl Direct {
                 return Ok(());
             }
         };
-        if self.paused || !cx.outbox.push(Output::Event(Box::new(event))) {
+        let is_held = kind == DirectKind::Message && self.message_intake != MessageIntake::Open;
+        if self.paused || is_held || !cx.outbox.push(Output::Event(Box::new(event))) {
             cx.counters.refused_messages += 1;
             return Err(StreamFailure::QueueFull);
         }
@@ -71,4 +77,14 @@ impl Direct {
         current.insert(hash);
         Ok(())
     }
+
+    /// Returns `true` if this run has recently accepted a peer's message or request.
+    pub(super) fn has_accepted(&self, from: &Name, id: u64) -> bool {
+        let hash = fingerprint(from, id);
+        self.received.iter().any(|it| it.contains(&hash))
+    }
+}
+
+fn fingerprint(from: &Name, id: u64) -> u64 {
+    xxh3_64_with_seed(from.as_bytes(), id)
 }

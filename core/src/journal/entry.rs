@@ -15,6 +15,7 @@ use super::Checkpoint;
 use crate::action::{CommandId, StreamFailure, StreamId, StreamInput};
 use crate::config::{Config, ConfigError, Identity, Params};
 use crate::error::CommandError;
+use crate::event::MessageIntake;
 use crate::keyring::report::KeyOperation;
 use crate::keyring::{Key, Keyring};
 use crate::kv::data::{ClusterState, NodeState, StateScope, StateWrites};
@@ -279,6 +280,10 @@ pub enum Input<'a> {
     WithRunId(u32),
     /// [`Node::with_release`](crate::Node::with_release): the major, minor and patch number.
     WithRelease([u8; 3]),
+    /// [`Node::set_message_intake`](crate::Node::set_message_intake).
+    MessageIntake(MessageIntake),
+    /// [`Node::refuse_request`](crate::Node::refuse_request): the requester's name, and the request's id.
+    RefuseRequest(&'a str, u64),
 }
 
 impl<'a> Input<'a> {
@@ -322,6 +327,7 @@ impl<'a> Input<'a> {
             Self::SetState { .. } | Self::RemoveState { .. } | Self::RestoreState(_) => "state",
             Self::WriteState(..) | Self::StateDefaults(_) | Self::RestoreClusterState(_) => "state",
             Self::CancelSend(_) | Self::PauseMessages(_) => "message",
+            Self::MessageIntake(_) | Self::RefuseRequest(..) => "message",
             Self::WallTime(_) => "wall time",
             Self::UserEvent { .. } => "user event",
             Self::Query { .. } => "query",

@@ -86,6 +86,12 @@ impl Node {
         if came || updated {
             self.broadcast.on_return(id());
         }
+        if cause == Cause::Restarted
+            && let Some(record) = self.members.get(slot)
+        {
+            self.direct
+                .on_restart(&record.profile, &mut self.broadcast, &mut self.cx);
+        }
         if came {
             self.batcher.on_arrival(id(), slot, &self.cx);
             if before == Some(State::Dead) {

@@ -9,12 +9,12 @@ use crate::context::Phase;
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::peer::Peer;
 use crate::error::CommandError;
-use crate::event::Request;
+use crate::event::{MessageIntake, Request};
 use crate::journal::Input;
 use crate::time::Instant;
 use crate::transport::exchange::Closed;
 use crate::transport::kept::{KEPT, may_keep};
-use crate::wire::message::{Direct, DirectKind, Payload};
+use crate::wire::message::{Direct, DirectKind, Payload, Refusal};
 
 impl Node {
     /// Sends a direct message to one member, which delivers it once as
@@ -41,7 +41,8 @@ impl Node {
     }
 
     /// Sends a request to one member, which delivers it once as [`Event::Request`](crate::Event::Request).
-    /// Completes with [`Outcome::Replied`](crate::Outcome::Replied), at the latest after `timeout`.
+    /// Completes with [`Outcome::Replied`](crate::Outcome::Replied), at the latest after `timeout`. It ends earlier if
+    /// the member refuses it, fails, leaves, or restarts after accepting it.
     ///
     /// # Errors
     /// Fails for the same reasons as [`send`](Self::send), or if the member runs version 0.1.2 or older.
@@ -58,7 +59,8 @@ impl Node {
     /// Replies to a request, also while the node is leaving. `None` reports that the application handles no
     /// requests. Completes with [`Outcome::Sent`](crate::Outcome::Sent).
     ///
-    /// The requester takes the first reply, and ignores a late one.
+    /// The requester takes the first reply, and ignores a late one. A leaving node departs only once its replies
+    /// have ended. After that, requesters stop waiting.
     ///
     /// # Errors
     /// Fails if the requester is gone, the payload exceeds the limit of [`send`](Self::send), 512 replies to
@@ -73,6 +75,24 @@ impl Node {
         let handled = payload.is_some();
         let kind = DirectKind::Reply { request, handled };
         self.send_direct((to.from.as_str(), payload.unwrap_or_default(), kind), now)
+    }
+
+    /// Refuses a request for which the application has no room. The requester fails at once with
+    /// [`StreamFailure::QueueFull`]. It times out instead if it runs version 0.1.5 or older, or the refusal is lost.
+    pub fn refuse_request(&mut self, request: &Request, now: Instant) {
+        self.refuse(&request.from, request.id, now);
+    }
+
+    pub(super) fn refuse(&mut self, from: &str, id: u64, now: Instant) {
+        self.begin_input(now, || Input::RefuseRequest(from, id));
+        let Self { cx, members, .. } = self;
+        if cx.phase != Phase::Stopped
+            && let Some(sender) = members.named(from.into())
+        {
+            cx.counters.refused_messages += 1;
+            self.direct
+                .refuse(&sender.profile, id, Refusal::Full, &mut self.broadcast, cx);
+        }
     }
 
     pub(super) fn send_direct(
@@ -113,7 +133,7 @@ impl Node {
     }
 
     /// Stops or resumes accepting direct messages and requests. Pause while the application has no room for
-    /// more: senders then retry, or fail with [`StreamFailure::QueueFull`].
+    /// more. A request then fails at once with [`StreamFailure::QueueFull`], and a message after one more attempt.
     pub fn pause_messages(&mut self, paused: bool) {
         if self.direct.paused != paused {
             self.tape.input(None, || Input::PauseMessages(paused));
@@ -121,8 +141,17 @@ impl Node {
         }
     }
 
-    /// Handles a message from a link, and returns true if it is accepted. A refusal is silent; the sender learns
-    /// the reason from its stream.
+    /// Sets what the node does with direct messages. Unlike [`pause_messages`](Self::pause_messages), which applies
+    /// as well, it does not affect requests.
+    pub fn set_message_intake(&mut self, intake: MessageIntake) {
+        if self.direct.message_intake != intake {
+            self.tape.input(None, || Input::MessageIntake(intake));
+            self.direct.message_intake = intake;
+        }
+    }
+
+    /// Handles a message from a link, and returns true if it is accepted. A sender that gets neither a receipt nor a
+    /// refusal tries a stream.
     ///
     /// `ack_to` is where the hop's ack goes, if the receipt may travel with it.
     pub(super) fn on_linked_message(
@@ -132,7 +161,13 @@ impl Node {
         ack_to: Option<SocketAddr>,
     ) -> bool {
         let Self { cx, members, .. } = self;
-        if self.direct.receive(message, kind, members, cx).is_err() {
+        if let Err(failure) = self.direct.receive(message, kind, members, cx) {
+            if let Some(why) = self.direct.refusal_for(kind, failure)
+                && let Some(sender) = members.named(message.from)
+            {
+                self.direct
+                    .refuse(&sender.profile, message.id, why, &mut self.broadcast, cx);
+            }
             return false;
         }
         if let Some(to) = ack_to {

@@ -1,44 +1,24 @@
-//! Leaving, and the intents that announce joins and leaves (wire-protocol reference, sections 8.2
+//! Stopping, and the intents that announce joins and leaves (wire-protocol reference, sections 8.2
 //! and 8.9).
 //!
-//! A member that falls silent after a leave intent has left; otherwise it has failed. A leaving node
-//! broadcasts its intent before its departure, so that no member reports a failure. Intents are
+//! A member that falls silent after a leave intent has left; otherwise it has failed. Intents are
 //! ordered by the member clock.
-
-use core::mem;
-use core::time::Duration;
-
-use serde::{Deserialize, Serialize};
 
 use super::Node;
 use crate::action::{CommandId, Outcome, StreamFailure};
-use crate::batch::{Changes, longest_pause};
+use crate::batch::Changes;
 use crate::context::Phase;
-use crate::context::timers::Timer;
 use crate::error::CommandError;
-use crate::event::{Cause, MemberEventKind};
+use crate::event::Cause;
 use crate::gossip::{Sent, Subject};
 use crate::intent::{Intent, QueuedIntent};
 use crate::journal::Input;
 use crate::member::{Name, Slot, Status};
 use crate::membership::IntentOutcome;
 use crate::membership::Source;
-use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::Record;
 use crate::time::Instant;
 use crate::wire::message::{MemberTime, RawName};
-
-/// The leave in progress.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Leave {
-    id: CommandId,
-    /// The earliest time for the departure.
-    departs_at: Instant,
-    /// The deadline for broadcasting the departure.
-    deadline: Instant,
-    complete: bool,
-    packets: u32,
-}
 
 impl Node {
     /// Marks a member as left throughout the cluster, which stops reconnection attempts. With
@@ -64,55 +44,6 @@ impl Node {
         Ok(id)
     }
 
-    /// Leaves the cluster gracefully: broadcasts the leave, waits for it to propagate, and stops.
-    /// Completes with [`Outcome::Spread`]. The node stops even if the broadcast times out.
-    ///
-    /// # Errors
-    /// Fails if the node is already leaving or has left.
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use serf_core::*;
-    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
-    /// node.leave(now)?;
-    /// // Keep driving the node until `poll_action` returns `Action::Wait(None)`.
-    /// # Ok(()) }
-    /// ```
-    pub fn leave(&mut self, now: Instant) -> Result<CommandId, CommandError> {
-        self.begin_input(now, || Input::Leave);
-        match self.cx.phase {
-            Phase::Running => {}
-            Phase::Leaving => return Err(CommandError::AlreadyLeaving),
-            Phase::Stopped => return Err(CommandError::NotRunning),
-        }
-        self.cx.phase = Phase::Leaving;
-        self.abandon_probe();
-        let id = self.cx.take_command();
-        let timeout = self.cx.params.broadcast_timeout;
-        self.leave = Some(Leave {
-            id,
-            departs_at: self.cx.now + self.head_start().min(timeout / 2),
-            deadline: self.cx.now + timeout,
-            complete: true,
-            packets: 0,
-        });
-        self.announce_leave();
-        let subject = Subject::Intent(self.cx.name.clone());
-        self.await_sent(id, subject, self.cx.now + timeout / 2);
-        Ok(id)
-    }
-
-    /// Returns how long a leave intent travels alone. HashiCorp's agent reports a failure unless it has
-    /// handled the intent before the departure, and it handles waiting messages newest first. The intent
-    /// may wait for a report and for a batch, and then has to pass a gateway.
-    fn head_start(&self) -> Duration {
-        match self.members.table().legacy() {
-            0 => Duration::ZERO,
-            _ => 2 * longest_pause(&self.members, &self.cx) + self.cx.params.probe_timeout,
-        }
-    }
-
     /// Completes the command once its message has been gossiped, or at once without peers.
     pub(super) fn await_sent(&mut self, id: CommandId, subject: Subject, deadline: Instant) {
         let Self { cx, members, .. } = self;
@@ -129,41 +60,13 @@ impl Node {
     }
 
     pub(super) fn on_sent(&mut self, sent: Sent) {
-        let Sent {
-            id,
-            subject,
-            complete,
-            packets,
-        } = sent;
-        match &mut self.leave {
-            Some(leave) if leave.id == id => {
-                leave.complete &= complete;
-                leave.packets = packets;
-                match subject {
-                    Subject::Intent(_) if self.cx.now < leave.departs_at => {
-                        self.cx.timers.set(Timer::Depart, leave.departs_at);
-                    }
-                    Subject::Intent(_) => self.depart(),
-                    Subject::Update(_) => {
-                        let at = self.cx.now + self.cx.params.leave_propagate_delay;
-                        self.cx.timers.set(Timer::Stop, at);
-                    }
-                }
-            }
-            _ => self.cx.done(id, Outcome::Spread { complete, packets }),
+        if self.leave.as_ref().is_some_and(|leave| leave.id == sent.id) {
+            return self.on_leave_sent(&sent);
         }
-    }
-
-    /// Broadcasts the departure, after the leave intent has spread.
-    pub(super) fn depart(&mut self) {
-        let Some(Leave { id, deadline, .. }) = self.leave else {
-            return;
-        };
-        let me = self.cx.me;
-        self.members.depart(&mut self.cx);
-        self.report(me, MemberEventKind::Leave, Cause::Departed);
-        self.gossip.broadcast(me, Accuser::member(me), &mut self.cx);
-        self.await_sent(id, Subject::Update(me), deadline);
+        let Sent {
+            complete, packets, ..
+        } = sent;
+        self.cx.done(sent.id, Outcome::Spread { complete, packets });
     }
 
     /// Stops the node after a leave or a lost name conflict, and completes all commands.
@@ -186,15 +89,7 @@ impl Node {
         self.query_handler().end_queries_due(Instant::FAR_FUTURE);
         self.direct
             .fail_if(None, |_| true, StreamFailure::Reset, &mut self.cx);
-        if let Some(leave) = mem::take(&mut self.leave) {
-            let Leave {
-                id,
-                complete,
-                packets,
-                ..
-            } = leave;
-            self.cx.done(id, Outcome::Spread { complete, packets });
-        }
+        self.end_leave();
     }
 
     /// Handles an intent from gossip.
@@ -298,7 +193,7 @@ impl Node {
     }
 
     /// Broadcasts this node's leave intent.
-    fn announce_leave(&mut self) {
+    pub(super) fn announce_leave(&mut self) {
         let intent = Intent::leave(self.member_clock.tick());
         self.members.set_own_intent(intent, &mut self.cx);
         self.queue_intent(self.cx.name.clone(), intent, false);

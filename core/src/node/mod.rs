@@ -8,7 +8,7 @@
 //! - this file: creating, copying, recording and saving a node
 //! - `receive`, `tick`: dispatching messages and timers
 //! - `commands`, `view`: the application's commands and accessors
-//! - `join`, `lifecycle`: joining and rejoining; leaving
+//! - `join`, `leave`, `lifecycle`: joining and rejoining; leaving; intents and stopping
 //! - `updates`: applying membership updates, and passing them on
 //! - `batches`: applying reports and batches, and verifying their verdicts
 //! - `changed`: the consequences of a change
@@ -30,6 +30,7 @@ mod detours;
 mod direct;
 mod invariants;
 mod join;
+mod leave;
 mod lifecycle;
 mod merge;
 mod output;
@@ -54,7 +55,7 @@ use core::time::Duration;
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
-use self::lifecycle::Leave;
+use self::leave::Leave;
 use crate::batch::Batcher;
 use crate::broadcast::Broadcast;
 use crate::clock::LamportClock;

@@ -172,6 +172,7 @@ impl Node {
                         .write_verification(seq, suspect, buf)
                 }))
             }
+            Output::Farewell { seq, to } => sent(self.pack(|it| it.write_farewell(seq, &to, buf))),
             Output::Announcement { member, to } => {
                 sent(self.pack(|it| it.write_announcement(member, to, buf)))
             }
@@ -339,7 +340,7 @@ impl Node {
                 source_name: (&name).into(),
             }),
             StreamContent::Ack(seq, payload) => StreamMessage::Ack(Ack { seq: *seq, payload }),
-            StreamContent::Direct(id) => self.direct.on_connected(*id, &name)?,
+            StreamContent::Direct(id) => self.direct.on_connected(*id, &name, self.cx.now)?,
             StreamContent::StateVersions => {
                 versions = write_versions(&self.states, &self.members, &self.cx);
                 StreamMessage::StateVersions(&versions)

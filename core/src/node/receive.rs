@@ -388,6 +388,7 @@ impl Node {
             Acked::Helped | Acked::Late => return,
             Acked::Unknown if ack.seq == KEY_OFFER_SEQ => return,
             Acked::Unknown if self.members.on_verification_ack(ack.seq, &mut self.cx) => return,
+            Acked::Unknown if self.on_farewell_ack(ack.seq) => return,
             Acked::Unknown => {
                 // A legacy peer acknowledges a link's packet by answering the ping in it.
                 let seq = ack.seq;

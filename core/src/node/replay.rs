@@ -102,6 +102,8 @@ impl Input<'_> {
             Self::RestoreEventCursors(cursors) => node.restore_event_cursors(cursors),
             Self::CancelSend(command) => node.cancel_send(*command, now),
             Self::PauseMessages(paused) => node.pause_messages(*paused),
+            Self::MessageIntake(intake) => node.set_message_intake(*intake),
+            Self::RefuseRequest(from, id) => node.refuse(from, *id, now),
             Self::WallTime(time) => node.set_wall_time(*time, now),
             Self::WriteState(scope, writes) => drop(node.write_state(*scope, writes, now)),
             Self::StateDefaults(defaults) => drop(node.set_state_defaults(defaults, now)),

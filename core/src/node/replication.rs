@@ -129,6 +129,13 @@ impl Node {
                 }
             }
             Some(Payload::Receipt(id)) => self.direct.on_result(id, Ok(()), cx),
+            Some(Payload::Refusal { from, id, why }) => self.direct.on_refusal(from, id, why, cx),
+            Some(Payload::Inquiry { from, id }) => {
+                if let Some(sender) = members.named(from) {
+                    self.direct
+                        .on_inquiry(&sender.profile, id, &mut self.broadcast, cx);
+                }
+            }
             Some(Payload::Fragment(_) | Payload::BatchFragment(_)) | None => {
                 cx.counters.skipped_unknown += 1
             }

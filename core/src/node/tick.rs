@@ -97,7 +97,7 @@ impl Node {
             Timer::Census => self.advance_census(),
             Timer::Gap => self.repair_gaps(),
             Timer::CatchUp => self.catch_up(),
-            Timer::Depart => self.depart(),
+            Timer::Depart => self.advance_departure(),
             Timer::Stop => self.stop(),
         }
     }

@@ -18,7 +18,9 @@ use crate::paths::Paths;
 use crate::queries::Queries;
 use crate::transport::Transport;
 use crate::transport::writer::Writer;
-use crate::wire::message::{Accusation, Ack, Checksums, Hop, Message, Ping, StateDigest};
+use crate::wire::message::{
+    Accusation, Ack, Checksums, Hop, LeaveIntent, Message, Ping, SerfMessage, StateDigest,
+};
 use crate::wire::{Wire, memberlist, native};
 
 /// The parts that contribute to a datagram, borrowed while one is written.
@@ -209,6 +211,33 @@ impl Packer<'_> {
         let to = self.cx.dest(&record.profile);
         let suspicion = accusation(record, || &name);
         self.filled_packet(to, buf, None, Some(ping), &[suspicion], Fill::Not)
+    }
+
+    /// Writes a ping with this node's departure, so that the ack shows that the departure has arrived. The intent
+    /// comes last, because HashiCorp's agent needs it first and handles waiting messages newest first.
+    #[inline(never)]
+    pub(crate) fn write_farewell(
+        &mut self,
+        seq: u32,
+        member: &Profile,
+        buf: &mut Vec<u8>,
+    ) -> Option<SocketAddr> {
+        let own = self.members.get(self.cx.me)?;
+        let name = &own.profile.name;
+        let ping = Message::Ping(Ping {
+            seq,
+            target: (&member.name).into(),
+            source: self.cx.addr,
+            source_name: name.into(),
+        });
+        let intent = Message::Serf(SerfMessage::LeaveIntent(LeaveIntent {
+            ltime: own.intent.ltime(),
+            node: name.into(),
+            prune: false,
+        }));
+        let more = [accusation(own, || name), Some(intent)];
+        let to = self.cx.dest(member);
+        self.filled_packet(to, buf, None, Some(ping), &more, Fill::Not)
     }
 
     /// Writes a member's announcement, if it is alive.

@@ -211,6 +211,7 @@ impl Transport {
             StreamFailure::Incompatible => Some("incompatible protocol versions"),
             StreamFailure::NotAdmitted => Some(BANNED),
             StreamFailure::QueueFull => Some(QUEUE_FULL),
+            StreamFailure::MemberGone => Some(DEPARTING),
             StreamFailure::OtherCluster => Some(OTHER_CLUSTER),
             StreamFailure::Declined => Some("the sender or receiver of the message is unknown"),
             _ => None,
@@ -302,6 +303,8 @@ fn classify_refusal(reason: &str) -> Fault {
         StreamFailure::OtherCluster
     } else if reason == QUEUE_FULL {
         StreamFailure::QueueFull
+    } else if reason == DEPARTING {
+        StreamFailure::MemberGone
     } else if ["encrypt", "decrypt", "Encrypt"].into_iter().any(mentions) {
         StreamFailure::Undecryptable
     } else {
@@ -379,6 +382,9 @@ pub(crate) const BANNED: &str = "not admitted: this node is banned from the clus
 
 /// The refusal on a stream that stands for [`StreamFailure::QueueFull`].
 pub(crate) const QUEUE_FULL: &str = "the message queue is full";
+
+/// The refusal of a request that stands for [`StreamFailure::MemberGone`].
+const DEPARTING: &str = "this node is leaving the cluster";
 
 /// The refusal that stands for [`StreamFailure::OtherCluster`].
 const OTHER_CLUSTER: &str = "this node belongs to another cluster: its label or its members differ";

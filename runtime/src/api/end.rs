@@ -30,8 +30,12 @@ pub enum EndError {
 #[derive(Debug)]
 pub(crate) struct Ending {
     how: Arc<OnceLock<Result<(), EndError>>>,
-    _alive: Sender<()>,
+    pub(crate) running: Running,
 }
+
+/// Delays the signal of the end until it is dropped. A runtime that ends drops a node's tasks in any order, and the
+/// sockets must be closed by the time that the handles learn of it.
+pub(crate) type Running = Sender<()>;
 
 impl Ending {
     /// Records the reason. Only the first call has an effect.
@@ -41,7 +45,7 @@ impl Ending {
 }
 
 /// The handle's half.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct End {
     how: Arc<OnceLock<Result<(), EndError>>>,
     gone: Receiver<()>,
@@ -49,7 +53,7 @@ pub(crate) struct End {
 
 impl End {
     pub(crate) async fn wait(&self) -> Result<(), EndError> {
-        // The channel closes when the driver is dropped.
+        // The channel closes when the driver and the node's tasks have been dropped.
         let _ = self.gone.recv().await;
         let how = self.how.get().cloned();
         how.unwrap_or(Err(EndError::Interrupted))
@@ -66,7 +70,7 @@ pub(crate) fn channel() -> (Ending, End) {
     let how = Arc::<OnceLock<_>>::default();
     let ending = Ending {
         how: Arc::clone(&how),
-        _alive: alive,
+        running: alive,
     };
     (ending, End { how, gone })
 }

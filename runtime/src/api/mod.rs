@@ -4,10 +4,12 @@
 //! - `events`, `query`, `view`, `state`, `end`: subscriptions, each with the half that the driver feeds
 //! - `stop`: the request that a service stops
 //! - `watch`: the channel behind the live views
+//! - `backlog`: the order in which waiting requests are taken
 //! - `error`, `stats`: the results of calls
 
 pub(crate) mod address;
 pub(crate) mod admission;
+pub(crate) mod backlog;
 pub(crate) mod end;
 pub(crate) mod error;
 pub(crate) mod events;

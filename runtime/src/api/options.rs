@@ -51,6 +51,9 @@ pub struct Options {
     pub seed: Option<[u8; 32]>,
     /// The keys to encrypt with; none by default, unless they come from
     /// [`keyring_file`](Self::keyring_file).
+    ///
+    /// A cluster may encrypt at most 2^32 messages with one key, because the nonces are random. At 10,000 requests per
+    /// second that takes two and a half days. The node does not enforce it, so rotate the key in time.
     pub keyring: Option<Keyring>,
     /// The keyring file. It is read at startup unless a keyring is given, and rewritten whenever
     /// the keys change. Defaults to none.

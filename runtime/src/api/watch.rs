@@ -2,21 +2,51 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
+use arc_swap::ArcSwap;
 use async_broadcast::InactiveReceiver;
 use futures_lite::{Stream, StreamExt as _};
 
 use super::error::Stopped;
 use crate::threads::lock;
 
+#[derive(Debug)]
+enum Value<T> {
+    /// It is changed in place, under a lock.
+    Locked(Mutex<Arc<T>>),
+    /// It is copied for each change, so that a reader never waits. A panic cannot leave half of a change.
+    Swapped(AssertUnwindSafe<ArcSwap<T>>),
+}
+
+impl<T> Value<T> {
+    fn get(&self) -> Arc<T> {
+        match self {
+            Self::Locked(value) => Arc::clone(&lock(value)),
+            Self::Swapped(value) => value.load_full(),
+        }
+    }
+
+    /// Only the one [`Sender`] calls this, so no change is lost.
+    fn update(&self, change: impl FnOnce(&mut Arc<T>)) {
+        match self {
+            Self::Locked(value) => change(&mut lock(value)),
+            Self::Swapped(value) => {
+                let mut next = value.load_full();
+                change(&mut next);
+                value.store(next);
+            }
+        }
+    }
+}
+
 /// The driver's half.
 #[derive(Debug)]
 pub(crate) struct Sender<T> {
-    value: Arc<Mutex<Arc<T>>>,
+    value: Arc<Value<T>>,
     changes: async_broadcast::Sender<()>,
     subscriptions: InactiveReceiver<()>,
 }
@@ -24,16 +54,27 @@ pub(crate) struct Sender<T> {
 /// The application's half. Each clone tracks changes independently.
 #[derive(Debug, Clone)]
 pub(crate) struct Receiver<T> {
-    value: Arc<Mutex<Arc<T>>>,
+    value: Arc<Value<T>>,
     changes: async_broadcast::Receiver<()>,
 }
 
 impl<T: Clone> Sender<T> {
     pub(crate) fn new(value: impl Into<Arc<T>>) -> Self {
+        Self::of(Value::Locked(Mutex::new(value.into())))
+    }
+
+    /// Creates a channel whose readers take no lock. The value must be cheap to clone.
+    pub(crate) fn lock_free(value: T) -> Self {
+        Self::of(Value::Swapped(AssertUnwindSafe(ArcSwap::from_pointee(
+            value,
+        ))))
+    }
+
+    fn of(value: Value<T>) -> Self {
         let (mut changes, subscription) = async_broadcast::broadcast(1);
         changes.set_overflow(true);
         Self {
-            value: Arc::new(Mutex::new(value.into())),
+            value: Arc::new(value),
             changes,
             subscriptions: subscription.deactivate(),
         }
@@ -52,7 +93,7 @@ impl<T: Clone> Sender<T> {
 
     /// Changes the value, which is cloned first if a snapshot of it is still held.
     pub(crate) fn modify(&self, change: impl FnOnce(&mut T)) {
-        change(Arc::make_mut(&mut lock(&self.value)));
+        self.value.update(|value| change(Arc::make_mut(value)));
         self.notify();
     }
 
@@ -64,14 +105,14 @@ impl<T: Clone> Sender<T> {
 
     /// Lets `replace` substitute an equal value, without waking the receivers.
     pub(crate) fn substitute(&self, replace: impl FnOnce(&mut Arc<T>)) {
-        replace(&mut lock(&self.value));
+        self.value.update(replace);
     }
 }
 
 impl<T> Receiver<T> {
     /// Returns a snapshot of the value.
     pub(crate) fn get(&self) -> Arc<T> {
-        Arc::clone(&lock(&self.value))
+        self.value.get()
     }
 
     /// Waits for a change since the previous call. Cancel safe.
@@ -89,10 +130,7 @@ impl<T> Receiver<T> {
         T: Send + Sync + 'static,
     {
         let value = Arc::clone(&self.value);
-        let read = move || {
-            let snapshot = Arc::clone(&lock(&value));
-            select(snapshot)
-        };
+        let read = move || select(value.get());
         Snapshots {
             read: Box::new(read),
             changes: self.changes.new_receiver(),

@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Wake};
 use std::time::Duration;
 
 use async_channel::{Receiver, Sender, WeakSender, bounded};
@@ -69,6 +69,8 @@ pub(crate) enum Kind {
     StoredKeys(Reply<Option<Arc<Mutex<StoredKeys>>>>),
     /// The keyring file was replaced and has these keys.
     KeyringLoaded(Keyring),
+    /// Only causes a turn of the driver.
+    Wake,
     Shutdown,
 }
 
@@ -172,6 +174,11 @@ impl<T> UnwindSafe for Reply<T> {}
 impl<T> RefUnwindSafe for Reply<T> {}
 
 impl<T> Reply<T> {
+    pub(crate) fn channel() -> (Self, oneshot::Receiver<T>) {
+        let (sender, answer) = oneshot::channel();
+        (Self(sender), answer)
+    }
+
     pub(crate) fn send(self, answer: T) {
         // Fails only if the caller's future was dropped.
         let _ = self.0.send(answer);
@@ -200,8 +207,8 @@ impl CommandSender {
         &self,
         kind: impl FnOnce(Reply<T>) -> Kind,
     ) -> oneshot::Receiver<T> {
-        let (reply, answer) = oneshot::channel();
-        let _ = self.send(kind(Reply(reply))).await;
+        let (reply, answer) = Reply::channel();
+        let _ = self.send(kind(reply)).await;
         answer
     }
 
@@ -229,6 +236,15 @@ impl WeakCommandSender {
         if let Some(commands) = self.0.upgrade() {
             // Fails only if the node has stopped.
             let _ = commands.send_blocking(Command(kind));
+        }
+    }
+}
+
+impl Wake for WeakCommandSender {
+    fn wake(self: Arc<Self>) {
+        if let Some(commands) = self.0.upgrade() {
+            // If the queue is full, the driver has a turn anyway.
+            let _ = commands.try_send(Command(Kind::Wake));
         }
     }
 }

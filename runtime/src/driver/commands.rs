@@ -82,6 +82,7 @@ impl Dispatcher {
                 node.set_keyring(keys, now);
                 self.persistence.keyring_loaded(node);
             }
+            Kind::Wake => {}
             Kind::Shutdown => self.stopping = true,
         }
     }

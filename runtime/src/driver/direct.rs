@@ -1,9 +1,10 @@
 //! The callers of direct messages and requests: those in flight, and those that wait for a slot.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use serf_core::{CommandError, CommandId, Instant, Outcome, StreamFailure};
 
+use crate::api::backlog::{Backlog, Entry};
 use crate::api::error::CallError;
 use crate::command::owner::{Accepted, Owner};
 use crate::command::{Message, Reply};
@@ -14,21 +15,24 @@ type Caller = Reply<Result<Outcome, CallError>>;
 #[derive(Debug)]
 struct Waiting {
     payload: Vec<u8>,
-    /// When a request times out.
-    deadline: Option<Instant>,
+    is_request: bool,
     caller: Caller,
 }
+
+/// Up to this many cancelled calls stay in the queues.
+const MIN_SWEEP: u64 = 64;
 
 #[derive(Debug, Default)]
 pub(crate) struct DirectCalls {
     /// The receiver and the caller of each message in flight. The node bounds their number.
     in_flight: BTreeMap<CommandId, (String, Caller)>,
-    /// The messages to each member that is at its limit, in order of arrival.
-    waiting: BTreeMap<String, VecDeque<Waiting>>,
+    /// The messages to each member that is at its limit.
+    waiting: BTreeMap<String, Backlog<Waiting>>,
+    arrivals: u64,
+    /// The number of arrivals at which the cancelled calls are removed.
+    sweep_at: u64,
     /// Those members for which a slot has become free.
     freed: BTreeSet<String>,
-    /// No waiting request times out before this.
-    next_timeout: Option<Instant>,
 }
 
 impl DirectCalls {
@@ -45,11 +49,16 @@ impl DirectCalls {
             payload,
             timeout,
         } = message;
-        let deadline = timeout.map(|timeout| now + timeout);
-        let mut message = Waiting {
-            payload,
-            deadline,
-            caller,
+        self.arrivals += 1;
+        let mut message = Entry {
+            arrival: self.arrivals,
+            since: now,
+            deadline: timeout.map_or(Instant::FAR_FUTURE, |timeout| now + timeout),
+            item: Waiting {
+                payload,
+                is_request: timeout.is_some(),
+                caller,
+            },
         };
         if !self.waiting.contains_key(&member) {
             loop {
@@ -63,43 +72,52 @@ impl DirectCalls {
                 self.cancel(id, owner, now);
             }
         }
-        self.next_timeout = self.next_timeout.into_iter().chain(deadline).min();
-        let queue = self.waiting.entry(member).or_default();
-        // Cancelled calls must not grow the queue.
-        if queue.len() == queue.capacity() {
-            queue.retain(|it| !it.caller.is_abandoned());
+        if self.arrivals >= self.sweep_at {
+            self.sweep();
         }
-        queue.push_back(message);
+        self.waiting.entry(member).or_default().insert(message);
+    }
+
+    /// Removes the cancelled calls, which must not grow the queues.
+    fn sweep(&mut self) {
+        let mut remaining = 0;
+        for queue in self.waiting.values_mut() {
+            queue.retain(|it| !it.caller.is_abandoned());
+            remaining += queue.len() as u64;
+        }
+        self.waiting.retain(|_, queue| !queue.is_empty());
+        self.sweep_at = self.arrivals + MIN_SWEEP.max(remaining);
     }
 
     /// Gives a message to the node. Returns it if the member has no free slot.
     fn try_send(
         &mut self,
         to: &str,
-        message: Waiting,
+        message: Entry<Waiting>,
         owner: &mut dyn Owner,
         now: Instant,
-    ) -> Result<(), Waiting> {
-        let payload = &message.payload[..];
-        let started = match message.deadline {
-            None => {
-                let started = owner.node().send(to, payload, now);
-                started.inspect(|&id| owner.accepted(Accepted::Send { id, to, payload }))
+    ) -> Result<(), Entry<Waiting>> {
+        let payload = &message.item.payload[..];
+        let started = if message.item.is_request {
+            let bytes = payload.len();
+            let timeout = message.deadline.since(now);
+            let started = owner.node().request(to, payload, timeout, now);
+            #[cfg(feature = "internal")]
+            if let Ok(id) = started {
+                owner.requested(id, to, payload);
             }
-            Some(deadline) => {
-                let bytes = payload.len();
-                let started = owner.node().request(to, payload, deadline.since(now), now);
-                #[cfg(feature = "internal")]
-                if let Ok(id) = started {
-                    owner.requested(id, to, payload);
-                }
-                started.inspect(|_| owner.accepted(Accepted::Exchange { bytes }))
-            }
+            started.inspect(|_| owner.accepted(Accepted::Exchange { bytes }))
+        } else {
+            let started = owner.node().send(to, payload, now);
+            started.inspect(|&id| owner.accepted(Accepted::Send { id, to, payload }))
         };
         match started {
-            Ok(id) => drop(self.in_flight.insert(id, (to.to_owned(), message.caller))),
+            Ok(id) => drop(
+                self.in_flight
+                    .insert(id, (to.to_owned(), message.item.caller)),
+            ),
             Err(CommandError::Busy { .. }) => return Err(message),
-            Err(refusal) => message.caller.send(Err(refusal.into())),
+            Err(refusal) => message.item.caller.send(Err(refusal.into())),
         }
         Ok(())
     }
@@ -115,7 +133,7 @@ impl DirectCalls {
 
     /// Starts the waiting messages that now have a slot. Returns true if the node has new input.
     pub(crate) fn release(&mut self, owner: &mut dyn Owner, now: Instant) -> bool {
-        if self.next_timeout.is_some_and(|it| it <= now) {
+        if self.next_timeout().is_some_and(|it| it <= now) {
             self.expire(now);
         }
         if self.waiting.is_empty() {
@@ -129,12 +147,12 @@ impl DirectCalls {
         }
         while let Some(member) = self.freed.pop_first() {
             let mut queue = self.waiting.remove(&member).unwrap_or_default();
-            while let Some(message) = queue.pop_front() {
-                if message.caller.is_abandoned() {
+            while let Some(message) = queue.pop(now) {
+                if message.item.caller.is_abandoned() {
                     continue;
                 }
                 if let Err(refused) = self.try_send(&member, message, owner, now) {
-                    queue.push_front(refused);
+                    queue.insert(refused);
                     self.waiting.insert(member, queue);
                     break;
                 }
@@ -157,23 +175,20 @@ impl DirectCalls {
 
     fn expire(&mut self, now: Instant) {
         for queue in self.waiting.values_mut() {
-            for message in std::mem::take(queue) {
-                if message.deadline.is_some_and(|it| it <= now) {
-                    let outcome = Outcome::Replied(Err(StreamFailure::TimedOut));
-                    message.caller.send(Ok(outcome));
-                } else {
-                    queue.push_back(message);
-                }
+            while let Some(message) = queue.pop_expired(now) {
+                let outcome = Outcome::Replied(Err(StreamFailure::TimedOut));
+                message.item.caller.send(Ok(outcome));
             }
         }
         self.waiting.retain(|_, queue| !queue.is_empty());
-        let waiting = self.waiting.values().flatten();
-        self.next_timeout = waiting.filter_map(|it| it.deadline).min();
     }
 
     /// Returns when to call [`release`](Self::release) again at the latest.
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        self.next_timeout
+        self.waiting
+            .values()
+            .filter_map(Backlog::next_deadline)
+            .min()
     }
 
     pub(crate) fn is_waiting(&self) -> bool {

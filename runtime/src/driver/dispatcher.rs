@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use serf_core::{Action, CommandId, Event, Instant, Node, Outcome};
+use serf_core::{Action, CommandId, Event, Instant, MessageIntake, Node, Outcome, Request};
 use tracing::{Level, enabled};
 
 use super::backpressure::Backpressure;
@@ -17,7 +17,7 @@ use super::sleepers::Sleepers;
 use crate::api::admission::{Admission, Rejections};
 use crate::api::end::{self, End, EndError, Ending};
 use crate::api::error::CallError;
-use crate::api::events::{Publisher, message_len};
+use crate::api::events::{Publisher, Unserved};
 use crate::api::query::Queries;
 use crate::api::state::StateViews;
 use crate::api::view::Views;
@@ -42,8 +42,8 @@ pub(crate) struct Dispatcher {
     /// Each peer's reason for refusing a stream, for the errors of joins.
     pub(super) refusals: BTreeMap<SocketAddr, String>,
     pub(super) direct: DirectCalls,
-    /// True while the node refuses direct messages.
-    messages_paused: bool,
+    /// What the node was last told to do with direct messages.
+    message_intake: MessageIntake,
     pub(super) queries: Queries,
     pub(super) backpressure: Backpressure,
     pub(crate) admission: Option<Admission>,
@@ -59,7 +59,7 @@ pub(crate) struct Dispatcher {
     pub(super) joins: u64,
     pub(super) log: Log,
     /// Dropped last, because that signals the end.
-    ending: Ending,
+    pub(super) ending: Ending,
 }
 
 impl Dispatcher {
@@ -71,7 +71,7 @@ impl Dispatcher {
             calls: BTreeMap::new(),
             refusals: BTreeMap::new(),
             direct: DirectCalls::default(),
-            messages_paused: false,
+            message_intake: MessageIntake::Open,
             queries: Queries::default(),
             backpressure: Backpressure::default(),
             admission: None,
@@ -99,7 +99,8 @@ impl Dispatcher {
     /// Begins a wake-up. Everything until the next call happens at `now`.
     pub(crate) fn wake(&mut self, node: &mut Node, now: Instant) {
         self.now = now;
-        if self.messages_paused {
+        self.publisher.expire(now);
+        if self.message_intake != MessageIntake::Open {
             self.limit_messages(node);
         }
     }
@@ -113,12 +114,8 @@ impl Dispatcher {
     }
 
     fn limit_messages(&mut self, node: &mut Node) {
-        let is_full = self.publisher.is_full();
-        // A simulated fault can pause messages too.
-        if is_full != self.messages_paused {
-            self.messages_paused = is_full;
-            node.pause_messages(is_full);
-        }
+        self.message_intake = self.publisher.message_intake();
+        node.set_message_intake(self.message_intake);
     }
 
     /// Delivers an event, an answer or an outcome. I/O is the caller's.
@@ -150,19 +147,26 @@ impl Dispatcher {
                 node.admit(member.name(), verdict, self.now);
             }
             Event::ResolveSeeds => self.seeds.resolve(),
-            Event::Request(request) if !self.publisher.takes_requests() => {
-                // If this fails, the request times out.
-                let _ = node.reply(&request, None, self.now);
-            }
+            Event::Request(request) => self.request(&request, node),
             event => {
                 log::event(&event);
                 self.note(&event, node);
-                let is_message = message_len(&event).is_some();
+                let is_message = matches!(event, Event::Message { .. });
                 self.publisher.publish(event);
                 if is_message {
                     self.limit_messages(node);
                 }
             }
+        }
+    }
+
+    /// Passes a request to the subscribers, or else ends it at once.
+    fn request(&mut self, request: &Request, node: &mut Node) {
+        match self.publisher.offer(request, self.now) {
+            Ok(()) => {}
+            // If this fails, the request times out.
+            Err(Unserved::NoHandler) => drop(node.reply(request, None, self.now)),
+            Err(Unserved::Full) => node.refuse_request(request, self.now),
         }
     }
 
@@ -207,7 +211,13 @@ impl Dispatcher {
 
     /// Lets waiting callers proceed, for a drained node. If this returns `true`, drain it again.
     pub(crate) fn release(&mut self, owner: &mut dyn Owner) -> bool {
-        self.backpressure.release(owner, self.now) || self.direct.release(owner, self.now)
+        let orphans = self.publisher.take_orphans();
+        for request in &orphans {
+            self.request(request, owner.node());
+        }
+        !orphans.is_empty()
+            || self.backpressure.release(owner, self.now)
+            || self.direct.release(owner, self.now)
     }
 
     /// Ends a wake-up, for a drained node. Returns when to wake up again at the latest.
@@ -216,13 +226,21 @@ impl Dispatcher {
         self.views.share();
         let save = self.persistence.settled(node, self.now);
         self.recorder.settled(node, self.now);
-        let deadlines = [self.sleepers.next(), self.direct.next_timeout(), save];
+        let expiry = self.publisher.next_expiry();
+        let deadlines = [
+            self.sleepers.next(),
+            self.direct.next_timeout(),
+            expiry,
+            save,
+        ];
         deadlines.into_iter().flatten().min()
     }
 
     /// Returns `true` if any input to the node may let a caller or a sender proceed.
     pub(crate) fn is_waiting(&self) -> bool {
-        self.messages_paused || self.backpressure.is_waiting() || self.direct.is_waiting()
+        self.message_intake != MessageIntake::Open
+            || self.backpressure.is_waiting()
+            || self.direct.is_waiting()
     }
 
     /// Records that the node has stopped in order, unless another reason came first.

@@ -13,7 +13,7 @@ pub(crate) mod log;
 #[cfg(feature = "metrics")]
 mod metrics;
 pub(crate) mod seeds;
-mod sleepers;
+pub(crate) mod sleepers;
 
 use std::net::SocketAddr;
 
@@ -21,6 +21,7 @@ use serf_core::{Action, Instant, Node, Params, StreamId, StreamInput};
 use tracing::Span;
 
 use self::dispatcher::Dispatcher;
+use crate::api::end::Running;
 use crate::api::stats::SocketCounters;
 use crate::command::{Command, Kind};
 use crate::platform::clock::{Clock, WallClock};
@@ -108,6 +109,11 @@ impl Driver {
 
     pub(crate) fn span(&self) -> Span {
         log::span(self.node.local().name())
+    }
+
+    /// Returns what a task must hold while it owns a socket.
+    pub(crate) fn running(&self) -> Running {
+        self.dispatcher.ending.running.clone()
     }
 
     /// Returns the time of the current wake-up.

@@ -89,7 +89,7 @@ impl<R: Runtime> EventLoop<R> {
         Self {
             datagrams: endpoint.datagrams,
             bound: endpoint.bound,
-            streams: Streams::new(runtime.clone(), endpoint.listener, driver.params()),
+            streams: Streams::new(runtime.clone(), endpoint.listener, &driver),
             timer: runtime.timer(),
             runtime,
             commands: inputs.commands,

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use async_channel::{Receiver, Sender, bounded, unbounded};
 use futures_lite::StreamExt as _;
-use serf_core::{Params, StreamFailure, StreamId, StreamInput};
+use serf_core::{StreamFailure, StreamId, StreamInput};
 use tracing::debug;
 
+use crate::api::end::Running;
 use crate::driver::Driver;
 use crate::platform::runtime::{
     Context, Exchange, Input, Job, NodeTask, Peer, Report, Runtime, Task, Work,
@@ -50,10 +51,11 @@ struct Open {
 }
 
 impl<R: Runtime> Streams<R> {
-    pub(crate) fn new(runtime: R, listener: R::Listener, params: &Params) -> Self {
+    pub(crate) fn new(runtime: R, listener: R::Listener, driver: &Driver) -> Self {
+        let params = driver.params();
         let (sender, inputs) = bounded(INPUTS);
         Self {
-            tasks: Tasks::new(runtime, sender),
+            tasks: Tasks::new(runtime, sender, driver.running()),
             listener: Some(listener),
             open: BTreeMap::new(),
             inputs: Box::pin(inputs),
@@ -173,10 +175,11 @@ struct Tasks<R: Runtime> {
     /// Each task holds a clone, which it drops last.
     alive: Sender<()>,
     gone: Receiver<()>,
+    running: Running,
 }
 
 impl<R: Runtime> Tasks<R> {
-    fn new(runtime: R, inputs: Sender<Input<R::Stream>>) -> Self {
+    fn new(runtime: R, inputs: Sender<Input<R::Stream>>, running: Running) -> Self {
         let (end, ended) = bounded(1);
         let (alive, gone) = bounded(1);
         Self {
@@ -186,6 +189,7 @@ impl<R: Runtime> Tasks<R> {
             ended,
             alive,
             gone,
+            running,
         }
     }
 
@@ -202,6 +206,7 @@ impl<R: Runtime> Tasks<R> {
             },
             ended: self.ended.clone(),
             counted: Counted::new(),
+            running: self.running.clone(),
             alive: self.alive.clone(),
         })));
     }

@@ -53,6 +53,7 @@ impl<R: Runtime> NodeTask<R> {
             context,
             ended,
             counted,
+            running,
             alive,
         } = self;
         let ended = closed(ended);
@@ -63,7 +64,7 @@ impl<R: Runtime> NodeTask<R> {
             }
             Job::Exchange(exchange) => or(ended, exchange.run(&context)).await,
         }
-        drop((context, counted));
+        drop((context, counted, running));
         drop(alive);
     }
 }

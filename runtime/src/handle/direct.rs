@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::{Outcome, Request};
+use futures_lite::future::{or, yield_now};
+use serf_core::{Outcome, Request, StreamFailure};
 
 use super::Handle;
 use crate::api::error::{CallError, RequestError, SendError};
@@ -20,7 +21,7 @@ impl Handle {
     /// `Ok` means that the message is queued for the member's application and will not be evicted;
     /// see [`Events`](crate::Events).
     ///
-    /// 256 messages and requests can be in flight to a member, and further ones wait for a slot, in order. If
+    /// 256 messages and requests can be in flight to a member, and further ones wait for a slot. If
     /// you drop the future, the message is cancelled as soon as another needs its slot.
     ///
     /// ```no_run
@@ -49,7 +50,8 @@ impl Handle {
     ///
     /// The member's subscriptions to [`EventFilter::Requests`](crate::EventFilter::Requests) receive it
     /// once. Requests and replies have the transport and the limits of [`send`](Self::send). The timeout
-    /// includes any wait for a slot.
+    /// includes any wait for a slot. While the oldest waiting request has used half of its timeout, the newest gets
+    /// the next slot.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -58,22 +60,54 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// Fails for the same reasons as `send`, at the timeout, and if the member has no such subscription or
-    /// runs version 0.1.2 or older.
+    /// Fails for the same reasons as `send`, at the timeout, and if the member runs version 0.1.2 or older. It fails
+    /// as soon as no reply can come, with:
+    ///
+    /// - [`StreamFailure::NoHandler`] if the member has no such subscription, or drops it with the request unread;
+    /// - [`StreamFailure::QueueFull`] if the member is overloaded;
+    /// - [`StreamFailure::MemberGone`] if the member fails, leaves, or restarts after accepting the request.
     pub async fn request(
         &self,
         member: &str,
         payload: &[u8],
         timeout: Duration,
     ) -> Result<Arc<[u8]>, RequestError> {
-        match self.send_direct(member, payload, Some(timeout)).await? {
+        let call = self.send_direct(member, payload, Some(timeout));
+        let outcome = match &self.home {
+            None => call.await,
+            // The node's own timer is late while its thread is busy.
+            Some(home) => {
+                let expiry = async {
+                    home.elapse(timeout).await;
+                    Ok(Outcome::Replied(Err(StreamFailure::TimedOut)))
+                };
+                or(call, expiry).await
+            }
+        };
+        match outcome? {
             Outcome::Replied(result) => result.map_err(RequestError::Unanswered),
             _ => unreachable!("a request ends with its own kind of outcome"),
         }
     }
 
+    /// Returns how long the sender of a request still waits for the reply, or zero if it has given up. It overstates
+    /// that by the request's time in transit.
+    ///
+    /// A subscription yields no request that has expired. Call this before work that starts later, and to limit the
+    /// calls that the work makes. On turmoil, call it only on the node's host.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle, request: serf_runtime::Request) {
+    /// let answer = node.request("db-1", &request.payload, node.time_left(&request)).await;
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn time_left(&self, request: &Request) -> Duration {
+        request.deadline.since(self.shared.started + self.uptime())
+    }
+
     /// Replies to a request, without waiting for delivery. The requester takes the first reply, and
-    /// ignores a late one.
+    /// ignores a late one. A later [`leave`](Self::leave) delivers the reply first.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) {
@@ -89,7 +123,8 @@ impl Handle {
     ///
     /// # Errors
     /// Fails if the payload is too large, the requester has failed or left, 512 replies to it are in flight,
-    /// or the node has stopped.
+    /// or the node has stopped. A handle from an adapter's `attach` does not wait for the node's thread with a reply
+    /// of up to 1 MiB, so it reports only the first and the last of these.
     pub async fn reply(&self, request: &Request, payload: &[u8]) -> Result<(), CallError> {
         let bytes = payload.len();
         let request = request.clone();
@@ -105,6 +140,13 @@ impl Handle {
                 caller.send(sent);
             })
         };
+        if self.home.is_some() && bytes <= self.shared.small_reply {
+            let (unawaited, _) = Reply::channel();
+            self.shared.sender.send(command(unawaited)).await?;
+            // A handler that always has another request must still share its thread.
+            yield_now().await;
+            return Ok(());
+        }
         Ok(self.invoke(command).await?.map(drop)?)
     }
 

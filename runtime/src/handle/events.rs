@@ -4,35 +4,16 @@ use serf_core::{LamportTime, NoAnswer, Node, QueryKey, QueryParams};
 
 use super::Handle;
 use crate::api::error::{AnswerError, CallError, Stopped};
-use crate::api::events::{EventFilter, Events};
+use crate::api::events::{EventFilter, Events, Sharing};
 use crate::api::query::Answers;
 use crate::command::owner::Accepted;
 use crate::command::{Kind, Query, UserEvent};
 
 impl Handle {
-    /// Subscribes to all future events except requests. A slow subscriber does not block the node or other subscribers;
-    /// see [`Events`].
+    /// Subscribes to the future events that match any of `filters`. Other events take no space in its
+    /// buffer. A slow subscriber does not block the node or other subscribers; see [`Events`].
     ///
     /// To avoid missing a change, subscribe before calling [`members`](Self::members).
-    ///
-    /// ```no_run
-    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
-    /// let mut events = node.events();
-    /// while let Some(event) = events.next().await {
-    ///     match event {
-    ///         Ok(event) => println!("{event:?}"),
-    ///         Err(lagged) => eprintln!("missed {} events", lagged.missed),
-    ///     }
-    /// }
-    /// # Ok(()) }
-    /// ```
-    #[must_use]
-    pub fn events(&self) -> Events {
-        self.shared.subscriptions.subscribe()
-    }
-
-    /// Subscribes to the future events that match any of `filters`. Other events take no space in its
-    /// buffer.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) {
@@ -46,6 +27,40 @@ impl Handle {
     #[must_use]
     pub fn subscribe(&self, filters: impl IntoIterator<Item = EventFilter>) -> Events {
         self.shared.subscriptions.select(Vec::from_iter(filters))
+    }
+
+    /// Subscribes like [`subscribe`](Self::subscribe) for several subscribers, such as one on each core. Each message
+    /// and request goes to exactly one of them, and every other event to all.
+    ///
+    /// If a subscriber is dropped, the others get its share, including what it has not read.
+    ///
+    /// ```no_run
+    /// # async fn example(node: serf_runtime::Handle) {
+    /// use serf_runtime::{Event, EventFilter, Sharing};
+    /// for mut requests in node.subscribe_shared([EventFilter::Requests], Sharing::in_turn(4)) {
+    ///     let worker = node.clone();
+    ///     node.spawn(async move {
+    ///         while let Some(Ok(Event::Request(request))) = requests.next().await {
+    ///             let _ = worker.reply(&request, b"pong").await;
+    ///         }
+    ///     });
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn subscribe_shared(
+        &self,
+        filters: impl IntoIterator<Item = EventFilter>,
+        sharing: Sharing,
+    ) -> Vec<Events> {
+        let filters = Vec::from_iter(filters);
+        self.shared.subscriptions.share(filters, sharing)
+    }
+
+    /// Shorthand for [`subscribe`](Self::subscribe) with every filter except [`EventFilter::Requests`].
+    #[must_use]
+    pub fn events(&self) -> Events {
+        self.subscribe(EventFilter::DEFAULT)
     }
 
     /// Broadcasts a user event and returns its Lamport time, without waiting for delivery.

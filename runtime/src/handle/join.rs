@@ -7,6 +7,7 @@ use serf_core::{CommandError, Outcome, StreamFailure};
 use tracing::warn;
 
 use super::Handle;
+use super::join_options::{JoinOptions, Retry};
 use crate::api::address::{Address, Host};
 use crate::api::error::{CallError, JoinError, SeedFailure, SeedFailureReason, Stopped};
 use crate::command::{Call, Kind, Reach, SeedList};
@@ -20,14 +21,18 @@ impl Handle {
     /// Joins a cluster by running a push/pull with each of `seeds`.
     ///
     /// A seed is `host`, `host:port`, `ip`, `ip:port`, `[v6]`, `[v6]:port` or a bare IPv6 address,
-    /// optionally prefixed with `nodename/`. The port defaults to this node's bound port. Every
-    /// resolved address is tried before this returns.
+    /// optionally prefixed with `nodename/`. The port defaults to this node's bound port. Without
+    /// retries, every resolved address is tried before this returns.
     /// [`stream_timeout`](serf_core::Config::stream_timeout) applies separately to connecting,
     /// waiting for the response and reading it.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
-    /// let joined = node.join(&["10.0.0.1", "seed.example.org:7946"]).await?;
+    /// use std::time::Duration;
+    /// use serf_runtime::JoinOptions;
+    ///
+    /// let options = JoinOptions::new().retry(Duration::from_secs(5));
+    /// let joined = node.join_with(&["10.0.0.1", "seed.example.org:7946"], options).await?;
     /// for failure in joined.failed {
     ///     eprintln!("warning: {failure}");
     /// }
@@ -35,64 +40,81 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// Fails if no address succeeds, there are no seeds or too many, or the node is leaving or has
-    /// stopped. Use [`join_retrying`](Self::join_retrying) to retry.
-    pub async fn join<S: AsRef<str>>(&self, seeds: &[S]) -> Result<Joined, JoinError> {
-        self.join_through(seeds, false, false).await
+    /// Fails if no address succeeds in the last attempt, there are no seeds or too many, or the node is leaving or
+    /// has stopped.
+    pub async fn join_with<S: AsRef<str>>(
+        &self,
+        seeds: &[S],
+        options: JoinOptions<impl FnMut(&JoinError) -> Option<Duration>>,
+    ) -> Result<Joined, JoinError> {
+        let JoinOptions { replay, mut retry } = options;
+        if matches!(retry, Retry::Never) {
+            return self.join_through(seeds, replay, false).await;
+        }
+        let again = |error: &JoinError| match &mut retry {
+            Retry::While(again) => again(error),
+            Retry::After(pause) if error.is_transient() => {
+                let _span = span(self.name()).entered();
+                warn!(target: TARGET, %error, "join failed, retrying in {pause:?}");
+                Some(*pause)
+            }
+            Retry::After(_) | Retry::Never => None,
+        };
+        self.join_repeatedly(seeds, replay, again).await
     }
 
-    /// Joins like [`join`](Self::join) through socket addresses.
+    /// Shorthand for [`join_with`](Self::join_with) with the default options, which try each seed once.
     ///
     /// # Errors
-    /// See [`join`](Self::join).
+    /// See [`join_with`](Self::join_with).
+    pub async fn join<S: AsRef<str>>(&self, seeds: &[S]) -> Result<Joined, JoinError> {
+        self.join_with(seeds, JoinOptions::new()).await
+    }
+
+    /// Shorthand for [`join`](Self::join) with socket addresses.
+    ///
+    /// # Errors
+    /// See [`join_with`](Self::join_with).
     pub async fn join_addrs(&self, seeds: &[SocketAddr]) -> Result<Joined, JoinError> {
         let seeds: Vec<String> = seeds.iter().map(SocketAddr::to_string).collect();
         self.join(&seeds).await
     }
 
-    /// Joins like [`join`](Self::join), retrying after `pause` until it succeeds. Each attempt
-    /// resolves names again, and each failure logs a warning.
-    ///
-    /// It returns soon after the first peer has answered, without waiting for dead seeds. All instances
-    /// can have the same seeds: a node that reaches only itself also returns, so that the first instance
-    /// can start serving. The seeds then stay [configured](Self::set_seeds), so islands merge.
-    ///
-    /// Drop the future to give up, or set a limit with [`join_while`](Self::join_while).
-    ///
-    /// ```no_run
-    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
-    /// use std::time::Duration;
-    /// node.join_retrying(&["web.example.org"], Duration::from_secs(5)).await?;
-    /// # Ok(()) }
-    /// ```
+    /// Shorthand for [`join_with`](Self::join_with) with [`JoinOptions::retry`].
     ///
     /// # Errors
-    /// Retrying cannot help: there is no well-formed seed, or the node is leaving or has stopped.
+    /// See [`join_with`](Self::join_with).
     pub async fn join_retrying<S: AsRef<str>>(
         &self,
         seeds: &[S],
         pause: Duration,
     ) -> Result<Joined, JoinError> {
-        let again = |error: &JoinError| {
-            error.is_transient().then(|| {
-                let _span = span(self.name()).entered();
-                warn!(target: TARGET, %error, "join failed, retrying in {pause:?}");
-                pause
-            })
-        };
-        self.join_while(seeds, false, again).await
+        self.join_with(seeds, JoinOptions::new().retry(pause)).await
     }
 
-    /// Joins with a custom retry policy, such as exponential backoff.
-    ///
-    /// After each failure, `again` returns the delay before the next attempt, on the runtime's
-    /// clock, or `None` to give up. With `replay`, attempts behave like
-    /// [`join_replaying`](Self::join_replaying). Between attempts, the node redials the seeds as
-    /// described for [`set_seeds`](Self::set_seeds). After a success they replace the configured ones.
+    /// Shorthand for [`join_with`](Self::join_with) with [`JoinOptions::retry_while`].
     ///
     /// # Errors
-    /// Returns the last failure, or an error if the node has stopped.
+    /// See [`join_with`](Self::join_with).
     pub async fn join_while<S: AsRef<str>>(
+        &self,
+        seeds: &[S],
+        replay: bool,
+        again: impl FnMut(&JoinError) -> Option<Duration>,
+    ) -> Result<Joined, JoinError> {
+        let options = JoinOptions::new().replay(replay).retry_while(again);
+        self.join_with(seeds, options).await
+    }
+
+    /// Shorthand for [`join_with`](Self::join_with) with [`JoinOptions::replay`].
+    ///
+    /// # Errors
+    /// See [`join_with`](Self::join_with).
+    pub async fn join_replaying<S: AsRef<str>>(&self, seeds: &[S]) -> Result<Joined, JoinError> {
+        self.join_with(seeds, JoinOptions::new().replay(true)).await
+    }
+
+    async fn join_repeatedly<S: AsRef<str>>(
         &self,
         seeds: &[S],
         replay: bool,
@@ -123,15 +145,6 @@ impl Handle {
             let wait = |reply| Kind::Pause(pause, reply);
             sender.invoke(wait).await?;
         }
-    }
-
-    /// Joins like [`join`](Self::join) and also delivers the cluster's recent user events, which a
-    /// plain join ignores.
-    ///
-    /// # Errors
-    /// See [`join`](Self::join).
-    pub async fn join_replaying<S: AsRef<str>>(&self, seeds: &[S]) -> Result<Joined, JoinError> {
-        self.join_through(seeds, true, false).await
     }
 
     /// Replaces the configured seeds. Malformed ones are ignored, and an empty list removes all.

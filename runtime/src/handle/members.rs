@@ -109,8 +109,9 @@ impl Handle {
 
     /// Leaves the cluster gracefully.
     ///
-    /// Broadcasts the leave, waits for it to propagate, and stops the node. Its sockets are closed
-    /// when this returns.
+    /// Delivers the [replies](Self::reply) in flight, broadcasts the leave, waits for it to propagate, and stops the
+    /// node. Its sockets are closed when this returns. Requests that have no reply when the node announces its
+    /// departure fail, so answer them first.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -187,8 +188,8 @@ impl Handle {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Left {
     /// Whether the leave was fully transmitted within
-    /// [`broadcast_timeout`](serf_core::Config::broadcast_timeout). Also `true` if there were no
-    /// peers.
+    /// [`broadcast_timeout`](serf_core::Config::broadcast_timeout), and a member that stays has acknowledged it. No
+    /// ack is needed if all peers are leaving or gone.
     pub complete: bool,
     /// The number of packets that carried the leave.
     pub packets: u32,

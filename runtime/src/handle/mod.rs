@@ -4,7 +4,9 @@
 
 mod direct;
 mod events;
+pub(crate) mod home;
 mod join;
+mod join_options;
 mod keys;
 mod members;
 mod state;
@@ -17,7 +19,9 @@ use std::sync::Arc;
 use async_channel::Sender;
 use serf_core::{Instant, Name, Node, Outcome, Reachability};
 
+use self::home::Home;
 pub use self::join::Joined;
+pub use self::join_options::JoinOptions;
 pub use self::keys::ReloadError;
 pub use self::members::{Left, Spread};
 pub use self::tasks::{Spawned, TimeoutError};
@@ -44,6 +48,8 @@ use crate::platform::tasks::ApplicationTask;
 #[derive(Debug, Clone)]
 pub struct Handle {
     pub(crate) shared: Arc<Shared>,
+    /// The executor of this handle's timers and tasks, unless that is the node's.
+    pub(crate) home: Option<Arc<Home>>,
 }
 
 #[derive(Debug)]
@@ -60,8 +66,12 @@ pub(crate) struct Shared {
     pub(crate) end: End,
     pub(crate) stop: StopRequest,
     pub(crate) resolver: Resolver,
+    /// The node's time at which its uptime was zero.
+    pub(crate) started: Instant,
     pub(crate) clocks: Arc<dyn Clocks>,
     pub(crate) random: Random,
+    /// A size of replies that is well within the node's limit.
+    pub(crate) small_reply: usize,
     pub(crate) has_admission_rule: bool,
 }
 
@@ -69,6 +79,7 @@ impl Handle {
     pub(crate) fn new(shared: Shared) -> Self {
         Self {
             shared: Arc::new(shared),
+            home: None,
         }
     }
 
@@ -124,7 +135,8 @@ impl Handle {
     ///
     /// # Errors
     /// Fails if the node stopped unexpectedly, usually after losing a name conflict. The program
-    /// should exit with this error rather than restart the node with the same options.
+    /// should exit with this error rather than restart the node with the same options. If the node's runtime or
+    /// executor is dropped, this is [`EndError::Interrupted`], and the sockets are closed.
     pub async fn ended(&self) -> Result<(), EndError> {
         self.shared.end.wait().await
     }

@@ -12,22 +12,10 @@ use crate::api::state::{StateChanges, States};
 use crate::command::Kind;
 
 impl Handle {
-    /// Sets a key in this node's key-value state, which is replicated to current and future
-    /// members. Returns the value's version, which is higher than any this node has seen.
-    ///
-    /// With a [snapshot](crate::Options::snapshot), the state is saved in `SNAPSHOT.store` and
-    /// survives restarts.
-    ///
-    /// ```no_run
-    /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
-    /// node.set_state("config/max", "10").await?;
-    /// # Ok(()) }
-    /// ```
+    /// Shorthand for [`write_state`](Self::write_state) that sets one of this node's keys.
     ///
     /// # Errors
-    /// Fails if the key is empty or longer than 256 bytes, the state would exceed
-    /// [`state_size_limit`](serf_core::Config::state_size_limit), or the node is leaving or has
-    /// stopped.
+    /// See [`write_state`](Self::write_state).
     pub async fn set_state(
         &self,
         key: impl Into<String>,
@@ -37,11 +25,11 @@ impl Handle {
             .await
     }
 
-    /// Sets a key like [`set_state`](Self::set_state), with a time to live. The key expires on all
-    /// members unless it is set again, and is not persisted.
+    /// Shorthand for [`write_state`](Self::write_state) that sets one of this node's keys with a time to live. The
+    /// key expires on all members unless it is set again, and is not persisted.
     ///
     /// # Errors
-    /// See [`set_state`](Self::set_state).
+    /// See [`write_state`](Self::write_state).
     pub async fn set_state_for(
         &self,
         key: impl Into<String>,
@@ -55,10 +43,12 @@ impl Handle {
         .await
     }
 
-    /// Writes to this node's keys, the cluster's, or both. Returns the new version.
+    /// Sets and removes this node's keys, the cluster's, or both. They are replicated to current and future members.
+    /// Returns the new version, which is higher than any that this node has seen.
     ///
-    /// The write takes effect locally at once. Like [`set_state`](Self::set_state), the call then waits
-    /// while the node is congested, but not for delivery.
+    /// The write takes effect locally at once. The call then waits while the node is congested, but not for
+    /// delivery. With a [snapshot](crate::Options::snapshot), the state is saved in `SNAPSHOT.store` and
+    /// survives restarts.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -69,7 +59,9 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// Fails if the node has stopped, or as [`Node::write_state`](serf_core::Node::write_state) does.
+    /// Fails if a key is empty or longer than 256 bytes, the state would exceed
+    /// [`state_size_limit`](serf_core::Config::state_size_limit), or the node is leaving or has stopped.
+    /// [`Node::write_state`](serf_core::Node::write_state) has the details.
     pub async fn write_state(
         &self,
         scope: StateScope,
@@ -83,7 +75,7 @@ impl Handle {
     /// never written. They are not persisted.
     ///
     /// # Errors
-    /// See [`set_state`](Self::set_state).
+    /// See [`write_state`](Self::write_state).
     pub async fn set_state_defaults(
         &self,
         defaults: BTreeMap<String, String>,
@@ -92,7 +84,8 @@ impl Handle {
         self.invoke(set).await?
     }
 
-    /// Removes a key from this node's state and returns whether it was present.
+    /// Removes a key from this node's state and returns whether it was present, which
+    /// [`write_state`](Self::write_state) does not report.
     ///
     /// # Errors
     /// Fails if the node is leaving or has stopped.

@@ -1,7 +1,7 @@
 //! Timers, tasks, clocks and random numbers that are the same on every runtime.
 //!
 //! They go through the node, which uses its runtime's. So a handle needs nothing from the thread that calls
-//! it, and an adapter has nothing to implement.
+//! it, and an adapter has nothing to implement. A handle that is attached to another executor uses that one's.
 
 use std::panic::Location;
 use std::pin::{Pin, pin};
@@ -17,7 +17,8 @@ use crate::command::Kind;
 use crate::platform::tasks::ApplicationTask;
 
 impl Handle {
-    /// Waits for `duration` on the node's clock, which is virtual in a simulation.
+    /// Waits for `duration` on the node's clock, which is virtual in a simulation. A handle from an adapter's `attach`
+    /// uses the timer of its own executor, so a busy node does not delay it.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) {
@@ -29,7 +30,13 @@ impl Handle {
     ///
     /// # Errors
     /// Fails as soon as the node stops.
-    pub async fn sleep(&self, duration: Duration) -> Result<(), Stopped> {
+    pub async fn sleep(&self, mut duration: Duration) -> Result<(), Stopped> {
+        if let Some(home) = &self.home {
+            match home.sleep(duration).await {
+                Ok(()) => return Ok(()),
+                Err(remaining) => duration = remaining,
+            }
+        }
         let slept = self.invoke(|reply| Kind::Pause(duration, reply)).await;
         if slept.is_err() {
             // A loop that ignores the error must not block its thread.
@@ -61,7 +68,8 @@ impl Handle {
         }
     }
 
-    /// Runs `future` as a task on the node's runtime. Dropping the result does not cancel it.
+    /// Runs `future` as a task on the node's runtime, or on the executor to which this handle is attached. Dropping
+    /// the result does not cancel it.
     ///
     /// The task outlives the node, so let it end when its calls fail with [`Stopped`]. Its panic has the
     /// runtime's usual effect. Run a future that is not `Send` in its caller's task, with `select` or `join`.
@@ -78,10 +86,16 @@ impl Handle {
         future: impl Future<Output = T> + Send + 'static,
     ) -> Spawned<T> {
         let (sender, output) = bounded(1);
-        let task = ApplicationTask {
+        let mut task = ApplicationTask {
             future: Box::pin(async move { drop(sender.try_send(future.await)) }),
             spawned_at: Location::caller(),
         };
+        if let Some(home) = &self.home {
+            match home.tasks.try_send(task) {
+                Ok(()) => return Spawned(Box::pin(output)),
+                Err(closed) => task = closed.into_inner(),
+            }
+        }
         // If the node has stopped, this drops the task.
         let _ = self.shared.tasks.try_send(task);
         Spawned(Box::pin(output))

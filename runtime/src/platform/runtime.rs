@@ -85,6 +85,8 @@ pub(crate) struct NodeTask<R: Runtime> {
     pub(crate) context: Context<R>,
     pub(crate) ended: Receiver<()>,
     pub(crate) counted: Counted,
+    /// The node's handles learn of its end only after this is dropped.
+    pub(crate) running: Sender<()>,
     /// Declared last, so that it is dropped last.
     pub(crate) alive: Sender<()>,
 }

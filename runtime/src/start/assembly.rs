@@ -80,6 +80,7 @@ impl Assembly {
         let (sender, commands) = command::channel();
         let (task_sender, tasks) = NewTasks::channel();
         let (publisher, subscriptions) = events::channel(options.event_capacity);
+        subscriptions.wake_driver_with(Arc::new(sender.downgrade()).into());
         let (mut dispatcher, end) = Dispatcher::new(publisher, now);
         dispatcher.admission.clone_from(&options.admission);
         let seeds = dispatcher
@@ -97,8 +98,10 @@ impl Assembly {
             end,
             stop: StopRequest::new(),
             resolver,
+            started: now - clocks.uptime(),
             clocks,
             random: Random::new(seed),
+            small_reply: (node.params().max_stream_message / 2).min(1 << 20),
             has_admission_rule: options.admission.is_some(),
         });
         Self {

@@ -1,6 +1,7 @@
 //! Starts a node, on the operating system or on a simulated host.
 
 pub(crate) mod assembly;
+pub(crate) mod attach;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -336,6 +336,11 @@ impl World {
                 self.hosts[node].rejoin.seeds.clear();
                 self.hosts[node].rejoin.joined = Some(true);
             }
+            Outcome::Spread { complete: true, .. }
+                if self.node(node).is_some_and(|it| it.is_stopped()) =>
+            {
+                self.observe(node, What::LeftCompletely);
+            }
             &Outcome::Sent(result) => self.observe(node, What::MessageEnded { id, result }),
             Outcome::Replied(reply) => {
                 let result = reply.clone().map(drop);

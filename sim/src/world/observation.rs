@@ -181,6 +181,8 @@ pub enum What<'a> {
     /// Time has advanced to something other than a datagram, which has yet to take effect. The observation's node
     /// index is out of range.
     Due,
+    /// The node has stopped, and reports that its leave is complete.
+    LeftCompletely,
 }
 
 /// A command or fault applied to a node.
@@ -251,6 +253,7 @@ impl What<'_> {
                 Wants::SENT
             }
             Self::MessageSent { .. } | Self::MessageEnded { .. } | Self::Rejected(_) => Wants::SENT,
+            Self::LeftCompletely => Wants::SENT,
             Self::Streamed { .. } => Wants::STREAMS,
             Self::Asked { .. } | Self::Addressed { .. } | Self::Answered { .. } => Wants::QUERIES,
             Self::Datagram { .. } => Wants::DATAGRAMS,
@@ -283,8 +286,8 @@ impl Wants {
     pub const DATAGRAMS: Self = Self(4);
     /// [`What::Waits`].
     pub const WAITS: Self = Self(8);
-    /// [`What::Sent`], [`What::Refused`], [`What::Rejected`], [`What::Wrote`], [`What::Submitted`]
-    /// and direct messages.
+    /// [`What::Sent`], [`What::Refused`], [`What::Rejected`], [`What::Wrote`], [`What::Submitted`],
+    /// [`What::LeftCompletely`] and direct messages.
     pub const SENT: Self = Self(16);
     /// [`What::Done`] and [`What::Network`].
     pub const OPERATIONS: Self = Self(32);

@@ -11,17 +11,26 @@ const SHARED: &str = "pub use serf_runtime::*;";
 const BIND: &str = "pub async fn bind(options: Options) -> Result<Handle, BindError> {";
 const WITH_EVENTS: &str =
     "pub async fn bind_with_events(options: Options) -> Result<(Handle, Events), BindError> {";
+const ATTACH: &str = "pub fn attach(node: &Handle) -> Handle {";
 
 #[test]
 fn an_adapter_adds_to_what_all_share_only_what_its_runtime_asks_for() {
     let tokio = public_items(include_str!("../../../runtime-tokio/src/lib.rs"));
     // Libraries for TLS and the like are written for tokio's streams.
     let streams = "pub use transport::{Transport, bind_over};";
-    assert_eq!(tokio, [SHARED, streams, BIND, WITH_EVENTS]);
+    assert_eq!(tokio, [SHARED, streams, BIND, WITH_EVENTS, ATTACH]);
+
+    let compio = public_items(include_str!("../../../runtime-compio/src/lib.rs"));
+    assert_eq!(compio, [SHARED, BIND, WITH_EVENTS, ATTACH]);
 
     // An executor may be one's own.
     let smol = public_items(include_str!("../../../runtime-smol/src/lib.rs"));
-    let own = ["pub async fn bind_on(", "pub async fn bind_with_events_on("];
+    let own = [
+        "pub async fn bind_on(",
+        "pub async fn bind_with_events_on(",
+        ATTACH,
+        "pub fn attach_on(executor: &Arc<Executor<'static>>, node: &Handle) -> Handle {",
+    ];
     assert_eq!(smol, [&[SHARED, BIND, WITH_EVENTS], &own[..]].concat());
 
     // Its handle stays on its thread, and the kernel may not allow it.
@@ -33,6 +42,7 @@ fn an_adapter_adds_to_what_all_share_only_what_its_runtime_asks_for() {
         "pub use handle::LocalHandle;",
         &local(BIND),
         &local(WITH_EVENTS),
+        "pub fn attach(node: &Handle) -> LocalHandle {",
     ];
     assert_eq!(glommio, expected);
 
@@ -75,12 +85,12 @@ macro_rules! same_types {
     };
 }
 
-same_types!(serf_tokio serf_smol serf_turmoil serf_sim_runtime);
-#[cfg(target_os = "linux")]
+same_types!(serf_tokio serf_smol serf_compio serf_turmoil serf_sim_runtime);
+#[cfg(feature = "glommio")]
 same_types!(serf_glommio);
 
 /// Takes the calls of an adapter whose handle stays on its thread, and does not compile with others.
-#[cfg(target_os = "linux")]
+#[cfg(feature = "glommio")]
 fn starts_here<H, F, G>(_bind: impl Fn(Options) -> F, _with_events: impl Fn(Options) -> G)
 where
     H: std::ops::Deref<Target = Handle> + Clone + std::fmt::Debug,
@@ -102,7 +112,7 @@ fn every_adapter_starts_nodes_by_the_same_calls() {
     starts_anywhere(serf_tokio::bind, serf_tokio::bind_with_events);
     starts_anywhere(serf_smol::bind, serf_smol::bind_with_events);
     starts_anywhere(serf_turmoil::bind, serf_turmoil::bind_with_events);
-    #[cfg(target_os = "linux")]
+    #[cfg(feature = "glommio")]
     starts_here::<serf_glommio::LocalHandle, _, _>(
         serf_glommio::bind,
         serf_glommio::bind_with_events,

@@ -5,7 +5,10 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod api;
+mod compio;
+mod cores;
 mod driving;
+#[cfg(feature = "glommio")]
 mod glommio;
 mod interop;
 mod mixed;

@@ -1,5 +1,4 @@
-//! The conformance suite on clusters of all runtimes: two nodes are of each pair of runtimes,
-//! three are of all.
+//! The conformance suite on clusters of all runtimes, which take turns to start the nodes of a test.
 
 mod tokio_first {
     serf_tests::conformance!(serf_tests::runtimes::Mixed<0>);
@@ -9,6 +8,6 @@ mod smol_first {
     serf_tests::conformance!(serf_tests::runtimes::Mixed<1>);
 }
 
-mod glommio_first {
+mod compio_first {
     serf_tests::conformance!(serf_tests::runtimes::Mixed<2>);
 }

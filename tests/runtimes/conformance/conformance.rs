@@ -105,6 +105,16 @@ macro_rules! conformance {
             a_quick_restart_is_an_update_with_a_new_run_id
             requests_wait_for_a_slot_and_time_out_meanwhile
         );
+        $crate::conformance!(@each $runtime, $needs, requests:
+            a_handler_gets_no_expired_request_and_knows_its_deadline
+            an_overloaded_server_refuses_at_once
+            messages_that_no_subscriber_selects_block_no_request
+            a_leave_first_delivers_its_replies
+            a_leave_that_reaches_no_member_is_incomplete
+            a_request_ends_when_its_server_restarts
+            a_request_ends_when_its_subscription_is_dropped
+            each_request_goes_to_one_of_the_subscribers_that_share_them
+        );
         $crate::conformance!(@each $runtime, $needs, portable:
             sleeps_and_timeouts_follow_the_nodes_clock
             a_spawned_task_runs_and_outlives_its_node

@@ -4,7 +4,7 @@
 //! implementation of [`Runtime`], as in [`runtimes`], and one line:
 //! `serf_tests::conformance!(MyRuntime);`.
 //!
-//! The suite is in `membership`, `handles`, `embedding`, `state`, `messages`, `addresses`, `layer`,
+//! The suite is in `membership`, `handles`, `embedding`, `state`, `messages`, `requests`, `addresses`, `layer`,
 //! `portable`, `trouble`, `recording` and `operating_system`; `harness`, `net`, `proxy` and `populous` are what its
 //! tests need. Beside this crate's library,
 //! `tests/runtimes/api.rs` checks that the adapters have one API, `benches/runtimes` measures what nodes
@@ -16,9 +16,11 @@
 pub mod addresses;
 pub mod conformance;
 pub mod embedding;
+mod executors;
 pub mod handles;
 mod harness;
 pub mod layer;
+pub mod load;
 pub mod membership;
 pub mod messages;
 mod net;
@@ -27,8 +29,10 @@ mod populous;
 pub mod portable;
 mod proxy;
 pub mod recording;
+pub mod requests;
 pub mod runtimes;
 pub mod state;
 pub mod trouble;
 
+pub use executors::Executor;
 pub use harness::{Runtime, eventually, loopback, options, within};

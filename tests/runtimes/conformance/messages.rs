@@ -16,14 +16,14 @@ use crate::harness::{Runtime, eventually, hears, options, rebind, within};
 use crate::net::occupy;
 
 /// Returns options with which no member is declared failed during a test.
-fn patient(name: &str) -> Options {
+pub(crate) fn patient(name: &str) -> Options {
     options(name).config(Config {
         probe_interval: Duration::from_secs(60),
         ..Config::lan()
     })
 }
 
-async fn joined<R: Runtime>(options: Options, seed: &Handle) -> Handle {
+pub(crate) async fn joined<R: Runtime>(options: Options, seed: &Handle) -> Handle {
     let node = R::bind(options).await.unwrap();
     node.join_addrs(&[seed.bind_addr()]).await.unwrap();
     node
@@ -39,7 +39,7 @@ async fn next_message<R: Runtime>(events: &mut Events) -> Vec<u8> {
 }
 
 /// Awaits futures concurrently, and returns their outputs in the order of completion.
-async fn all<T>(futures: impl Iterator<Item: Future<Output = T>>) -> Vec<T> {
+pub(crate) async fn all<T>(futures: impl Iterator<Item: Future<Output = T>>) -> Vec<T> {
     let mut pending = Vec::from_iter(futures.map(Box::pin));
     let mut outputs = Vec::new();
     poll_fn(|cx| {
@@ -54,7 +54,7 @@ async fn all<T>(futures: impl Iterator<Item: Future<Output = T>>) -> Vec<T> {
 }
 
 /// Sends `count` messages at once, all of which must succeed.
-async fn burst(sender: &Handle, to: &str, payload: &[u8], count: usize) {
+pub(crate) async fn burst(sender: &Handle, to: &str, payload: &[u8], count: usize) {
     let results = all((0..count).map(|_| sender.send(to, payload))).await;
     results.into_iter().for_each(Result::unwrap);
 }

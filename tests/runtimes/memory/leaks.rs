@@ -9,7 +9,7 @@ use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use serf_runtime::adapter::tasks;
-use serf_tests::runtimes::{Glommio, ManyThreads, Mixed, OneThread, Smol};
+use serf_tests::runtimes::{Compio, ManyThreads, Mixed, OneThread, Smol};
 use serf_tests::{Runtime, eventually, options};
 
 /// Open files and threads of this process.
@@ -118,9 +118,11 @@ fn nodes_that_have_stopped_leave_no_task_no_socket_and_no_thread() {
     leaves_nothing::<OneThread>("tokio", 0);
     leaves_nothing::<ManyThreads>("tokio with several threads", 0);
     leaves_nothing::<Smol>("smol", 0);
+    leaves_nothing::<Compio>("compio", 0);
     // An executor of glommio 0.9 never closes the event descriptor by which other threads wake it.
+    #[cfg(feature = "glommio")]
     if serf_tests::runtimes::glommio_runs() {
-        leaves_nothing::<Glommio>("glommio", 1);
+        leaves_nothing::<serf_tests::runtimes::Glommio>("glommio", 1);
     }
     leaves_nothing::<Mixed<0>>("all", 1);
 }

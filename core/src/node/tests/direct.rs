@@ -291,7 +291,7 @@ impl Cluster {
     }
 
     /// Takes the requests that have been delivered, with their receivers.
-    fn take_requests(&mut self) -> Vec<(usize, Request)> {
+    pub(super) fn take_requests(&mut self) -> Vec<(usize, Request)> {
         let requests = self.events.drain(..).filter_map(|(at, event)| match event {
             Event::Request(request) => Some((at, request)),
             _ => None,

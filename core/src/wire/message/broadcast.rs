@@ -115,6 +115,27 @@ pub(crate) enum Payload<'a> {
         /// Keeps forwarders from dropping an equal warning as a duplicate.
         seq: u32,
     },
+    /// The receiver will not handle the message or request with this id. Versions before 0.1.6 skip this.
+    Refusal {
+        from: RawName<'a>,
+        id: u64,
+        why: Refusal,
+    },
+    /// Asks whether this run of the receiver has accepted a request. The answer is a receipt or a refusal. Versions
+    /// before 0.1.6 skip this.
+    Inquiry {
+        from: RawName<'a>,
+        id: u64,
+    },
+}
+
+/// Why a message or request is not handled. The order of the variants is part of the wire format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Refusal {
+    /// The application has no room for it.
+    Full,
+    /// The run that it was meant for has ended, or is departing.
+    Gone,
 }
 
 /// Membership updates, from the root to all members or from one member to the root.

@@ -11,8 +11,8 @@ use crate::name::Name;
 pub use crate::name::RawName;
 use crate::versions::{VersionRange, Versions};
 pub(crate) use broadcast::{
-    Batch, ChainedEvent, Class, Fragment, HopItem, Payload, RepairMessage, RepairStep, Sender,
-    SyncExtension, Topic, trailing,
+    Batch, ChainedEvent, Class, Fragment, HopItem, Payload, Refusal, RepairMessage, RepairStep,
+    Sender, SyncExtension, Topic, trailing,
 };
 pub use broadcast::{Checksums, Hop, HopAck};
 pub use filter::{Filter, Filters, Names};

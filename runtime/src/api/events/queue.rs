@@ -1,17 +1,19 @@
 //! The unread events of one subscriber.
 //!
-//! Messages, state notices and other events have a lane each, so that none can displace another.
+//! Messages, requests, state notices and other events have a lane each, so that none can displace another.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::sync::Arc;
 use std::task::Waker;
 
-use serf_core::{Cause, Event, Member, MemberEvent, MemberEventKind, Name, Request};
+use serf_core::{Cause, Event, Instant, Member, MemberEvent, MemberEventKind, Name};
 
-use super::{EventFilter, Lagged};
+use super::Lagged;
+use super::requests::{Requests, Unread};
+use crate::api::backlog::Entry;
 
-/// Unread messages, and bytes of them, at which the node stops accepting more.
+/// Unread messages, and bytes of them, at which the node stops accepting more. Requests have the same bounds.
 const MESSAGE_CAPACITY: usize = 1024;
 const MESSAGE_BYTES: usize = 64 << 20;
 
@@ -48,13 +50,13 @@ impl Introductions {
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    pub(super) filters: Vec<EventFilter>,
     pub(super) waker: Option<Waker>,
     pub(super) arrivals: u64,
     /// With the number of events that arrived before them.
     pub(super) introductions: Option<Box<(u64, Introductions)>>,
     messages: Lane,
     message_bytes: usize,
+    pub(super) requests: Requests,
     notices: Lane,
     /// The subjects of `notices`.
     noticed: BTreeSet<Option<Name>>,
@@ -67,8 +69,9 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn wants(&self, event: &Event) -> bool {
-        self.filters.iter().any(|filter| filter.matches(event))
+    pub(super) fn push_request(&mut self, request: Unread, since: Instant) {
+        self.arrivals += 1;
+        self.requests.push(request, self.arrivals, since);
     }
 
     /// Appends an event. A full lane drops its oldest, except that of messages.
@@ -95,7 +98,7 @@ impl Queue {
         }
     }
 
-    pub(super) fn pop(&mut self) -> Option<Result<Event, Lagged>> {
+    pub(super) fn pop(&mut self, now: Instant) -> Option<Result<Event, Lagged>> {
         if self.missed > 0 {
             let missed = mem::take(&mut self.missed);
             return Some(Err(Lagged { missed }));
@@ -104,11 +107,15 @@ impl Queue {
         let lane = [&mut self.messages, &mut self.notices, &mut self.others]
             .into_iter()
             .min_by_key(|lane| first_arrival(lane))?;
+        let first_request = self.requests.backlog.first_arrival().unwrap_or(u64::MAX);
         if let Some((earlier, introductions)) = self.introductions.as_deref_mut()
-            && *earlier < first_arrival(lane)
+            && *earlier < first_arrival(lane).min(first_request)
             && let Some(join) = introductions.pop()
         {
             return Some(Ok(join));
+        }
+        if first_request < first_arrival(lane) {
+            return self.requests.pop(now).map(Event::Request).map(Ok);
         }
         let (_, event) = lane.pop_front()?;
         self.release(&event);
@@ -123,25 +130,39 @@ impl Queue {
         }
     }
 
-    pub(super) fn is_full(&self, capacity: usize) -> bool {
-        self.messages.len() >= capacity.max(MESSAGE_CAPACITY) || self.message_bytes >= MESSAGE_BYTES
+    /// Returns the number of unread messages and requests.
+    pub(super) fn unread_work(&self) -> usize {
+        self.messages.len() + self.requests.backlog.len()
     }
 
-    /// Moves the unread direct messages to another queue.
-    pub(super) fn pass_messages(self, to: &mut Self) {
-        let events = self.messages.into_iter().map(|(_, event)| event);
-        for message in events.filter(|it| EventFilter::Messages.matches(it)) {
-            to.push(message, 0);
-        }
+    pub(super) fn is_full_of_messages(&self, capacity: usize) -> bool {
+        is_full(self.messages.len(), self.message_bytes, capacity)
+    }
+
+    pub(super) fn is_full_of_requests(&self, capacity: usize) -> bool {
+        is_full(self.requests.backlog.len(), self.requests.bytes, capacity)
+    }
+
+    /// Returns the unread messages and requests.
+    pub(super) fn into_unread(
+        self,
+    ) -> (
+        impl Iterator<Item = Event>,
+        impl Iterator<Item = Entry<Unread>>,
+    ) {
+        let messages = self.messages.into_iter().map(|(_, event)| event);
+        (messages, self.requests.backlog.into_entries())
     }
 }
 
-/// Returns the payload size of an event that must not be dropped.
-pub(crate) fn message_len(event: &Event) -> Option<usize> {
+fn is_full(count: usize, bytes: usize, capacity: usize) -> bool {
+    count >= capacity.max(MESSAGE_CAPACITY) || bytes >= MESSAGE_BYTES
+}
+
+/// Returns the payload size of a direct message.
+fn message_len(event: &Event) -> Option<usize> {
     match event {
-        Event::Message { payload, .. } | Event::Request(Request { payload, .. }) => {
-            Some(payload.len())
-        }
+        Event::Message { payload, .. } => Some(payload.len()),
         _ => None,
     }
 }

@@ -71,8 +71,13 @@ impl Members {
     }
 
     pub(super) fn by_name(&self) -> Arc<BTreeMap<Name, Member>> {
-        let entries = || self.iter().map(|it| (it.name().clone(), it.clone()));
-        Arc::clone(self.by_name.get_or_init(|| Arc::new(entries().collect())))
+        if let Some(known) = self.by_name.get() {
+            return Arc::clone(known);
+        }
+        // Built outside of the cell, so that no reader waits for another to build it.
+        let entries = self.iter().map(|it| (it.name().clone(), it.clone()));
+        let built = Arc::new(entries.collect());
+        Arc::clone(self.by_name.get_or_init(|| built))
     }
 
     /// Adds or replaces a member.

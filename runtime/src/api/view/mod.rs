@@ -17,7 +17,7 @@ use crate::api::error::Stopped;
 use crate::api::watch::{self, Snapshots};
 
 /// A live view of the members, returned by [`Handle::view`](crate::Handle::view). Each clone tracks
-/// changes independently.
+/// changes independently. Reading it takes no lock and does not involve the node's thread.
 ///
 /// The view is updated on every [`MemberEvent`] and never lags. Becoming
 /// [suspected](Member::suspected) or starting to leave is not such an event, so the member stays alive; use
@@ -122,8 +122,9 @@ pub(crate) struct Views {
 impl Views {
     pub(crate) fn open(&mut self, node: &Node) -> View {
         let sender = self.sender.get_or_insert_with(|| match &self.pool {
+            // A simulation has one thread, and saves the copy for each change.
             Some(pool) => watch::Sender::new(pool.open(node)),
-            None => watch::Sender::new(Members::from_iter(node.members())),
+            None => watch::Sender::lock_free(Members::from_iter(node.members())),
         });
         View(sender.subscribe())
     }

@@ -5,6 +5,7 @@
 mod admission;
 mod clock_skew;
 mod cluster_keys;
+mod departures;
 mod false_failures;
 mod key_values;
 mod ledger;
@@ -18,4 +19,5 @@ mod versions;
 
 pub use self::{admission::*, clock_skew::*, cluster_keys::*, false_failures::*, key_values::*};
 pub use self::{limits::*, member_events::*, messages::*, metrics::*, queries::*, versions::*};
+pub(crate) use departures::Departures;
 pub(crate) use ledger::{Ledger, Receipt, Sent};

@@ -5,6 +5,7 @@ use super::evidence::KeyOperations;
 use super::marked::Marked;
 use super::obligations::Obligations;
 use crate::Builder;
+use crate::check::Departures;
 use crate::check::{
     Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Commands, Coordinates, Delivery,
     FalseFailures, Freshness, KeyValues, Lifeguard, MemberEvents, Messages, Metrics, NameVotes,
@@ -86,6 +87,7 @@ impl Model {
                 .check(Calm::default())
                 .check(Commands::default())
                 .check(Coordinates::default())
+                .check(Departures::default())
                 .check(Lifeguard::default())
                 .check(MemberEvents::default())
                 .check(Metrics::default())

@@ -65,7 +65,9 @@ const QUICK: Scale = Scale {
 
 #[cfg(target_os = "linux")]
 fn main() {
-    use serf_tests::runtimes::{Glommio, OneThread, Smol, glommio_runs};
+    use serf_tests::runtimes::{Compio, OneThread, Smol};
+    #[cfg(feature = "glommio")]
+    use serf_tests::runtimes::{Glommio, glommio_runs};
 
     let args: Vec<String> = std::env::args().skip(1).collect();
     let quick = args.iter().any(|arg| arg == "--test");
@@ -75,11 +77,15 @@ fn main() {
         Some(part) => match part.as_str() {
             "tokio" => runtime::<OneThread>("tokio", scale),
             "smol" => runtime::<Smol>("smol", scale),
-            "glommio" if !glommio_runs() => {}
-            "glommio" => runtime::<Glommio>("glommio", scale),
+            "compio" => runtime::<Compio>("compio", scale),
+            #[cfg(feature = "glommio")]
+            "glommio" if glommio_runs() => runtime::<Glommio>("glommio", scale),
+            "glommio" => {}
             "batches" => batches::measure(scale),
             "burst" => burst::run::<OneThread>(scale),
-            other => panic!("no part called {other:?}: tokio, smol, glommio, batches, burst"),
+            other => {
+                panic!("no part called {other:?}: tokio, smol, compio, glommio, batches, burst")
+            }
         },
     }
 }
@@ -87,7 +93,7 @@ fn main() {
 #[cfg(target_os = "linux")]
 fn each_in_its_process(quick: bool) {
     let this = std::env::current_exe().expect("this program is a file");
-    for part in ["tokio", "smol", "glommio", "batches", "burst"] {
+    for part in ["tokio", "smol", "compio", "glommio", "batches", "burst"] {
         let mut command = std::process::Command::new(&this);
         command.arg(part).args(quick.then_some("--test"));
         let status = command.status().expect("it starts again");

@@ -10,7 +10,7 @@ use serf_runtime::{BindError, Events, Handle, Options};
 use super::{OneThread, Smol};
 use crate::Runtime;
 
-/// The nodes of a test are started in turn on tokio, smol and glommio; the first on the one of
+/// The nodes of a test are started in turn on tokio, smol, compio and glommio; the first on the one of
 /// this number. The test itself is on none of these threads.
 #[derive(Debug)]
 pub struct Mixed<const FIRST: usize>;
@@ -52,7 +52,9 @@ impl<const FIRST: usize> Runtime for Mixed<FIRST> {
         let mut hosts = Hosts::default();
         hosts.add::<OneThread>();
         hosts.add::<Smol>();
-        #[cfg(target_os = "linux")]
+        #[cfg(unix)]
+        hosts.add::<super::Compio>();
+        #[cfg(all(feature = "glommio", target_os = "linux"))]
         if super::glommio_runs() {
             hosts.add::<super::Glommio>();
         }

@@ -3,7 +3,9 @@
 //! If a runtime can count its tasks, [`Runtime::run`] also checks that none remains after the test
 //! has dropped its nodes.
 
-#[cfg(target_os = "linux")]
+#[cfg(unix)]
+mod compio;
+#[cfg(all(feature = "glommio", target_os = "linux"))]
 mod glommio;
 mod mixed;
 mod simulator;
@@ -19,7 +21,9 @@ pub use smol::Smol;
 pub use tokio::{ManyThreads, OneThread};
 pub use turmoil::Turmoil;
 
-#[cfg(target_os = "linux")]
+#[cfg(unix)]
+pub use compio::Compio;
+#[cfg(all(feature = "glommio", target_os = "linux"))]
 pub use glommio::{Glommio, glommio_runs};
 
 use crate::Runtime;

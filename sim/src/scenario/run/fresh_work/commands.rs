@@ -258,7 +258,7 @@ impl FreshWork<'_> {
     }
 
     /// Sends a request, and runs until it has arrived.
-    fn send_request(
+    pub(super) fn send_request(
         &mut self,
         node: usize,
         peer: usize,
@@ -322,7 +322,7 @@ impl FreshWork<'_> {
         self.require("a key operation succeeds on all nodes", false)
     }
 
-    fn has_requests(&self) -> bool {
+    pub(super) fn has_requests(&self) -> bool {
         self.world.hosts.iter().all(|it| !it.predates_batches)
     }
 

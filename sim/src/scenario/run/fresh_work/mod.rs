@@ -8,6 +8,7 @@ mod faults;
 mod main_path;
 mod network;
 mod overload;
+mod requests;
 
 use std::time::Duration;
 
@@ -96,7 +97,7 @@ pub(in crate::scenario) fn run(world: &mut World, limit: Duration, is_audit: boo
             6 => work.frozen_peer()?,
             7 => work.isolation()?,
             8 => work.foreign_successor()?,
-            9 => work.unanswered_requests()?,
+            9 => work.troubled_request()?,
             10 => work.early_prune()?,
             11 => work.lost_datagrams()?,
             12 => work.stall()?,

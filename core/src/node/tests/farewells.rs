@@ -1,0 +1,61 @@
+//! A leave completes its replies first, and is complete only if a member has heard of it.
+
+use super::*;
+
+impl Cluster {
+    /// Makes a node leave, and returns whether the leave was complete.
+    fn leaves_completely(&mut self, n: usize) -> bool {
+        self.nodes[n].leave(self.now).unwrap();
+        while !self.nodes[n].is_stopped() {
+            self.run(SECOND / 10);
+        }
+        let complete = |(by, outcome): &(usize, Outcome)| match outcome {
+            Outcome::Spread { complete, .. } if *by == n => Some(*complete),
+            _ => None,
+        };
+        self.outcomes.iter().find_map(complete).unwrap()
+    }
+}
+
+#[test]
+fn a_leave_finds_the_only_member_that_runs() {
+    let mut cluster = Cluster::joined(24, Config::lan());
+    cluster.sever(0..2, 2..24);
+    assert!(cluster.leaves_completely(1));
+    let member = cluster.nodes[0].member("node-1").unwrap();
+    assert_eq!(member.status(), Status::Left);
+}
+
+#[test]
+fn a_leave_that_reaches_no_member_is_incomplete() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.sever(0..1, 1..3);
+    assert!(!cluster.leaves_completely(0));
+}
+
+#[test]
+fn members_that_leave_together_do_not_wait_for_each_other() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    cluster.nodes[0].leave(cluster.now).unwrap();
+    assert!(cluster.leaves_completely(1));
+}
+
+#[test]
+fn a_departure_waits_for_a_slow_reply_and_takes_no_request_meanwhile() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.request(0, 1, b"a", Duration::MAX);
+    cluster.run(SECOND / 10);
+    cluster.sever(0..1, 1..2);
+    cluster.deaf.insert((1, 2));
+    cluster.echo_requests();
+    cluster.nodes[1].leave(cluster.now).unwrap();
+    cluster.run(3 * SECOND / 2);
+    cluster.deaf.remove(&(1, 2));
+    cluster.request(2, 1, b"b", Duration::MAX);
+    cluster.run(SECOND / 10);
+    assert_eq!(cluster.take_replies(), [Err(StreamFailure::MemberGone)]);
+    cluster.mend();
+    cluster.run(10 * SECOND);
+    assert_eq!(cluster.take_replies(), [Ok(1)]);
+    assert!(cluster.nodes[1].is_stopped());
+}

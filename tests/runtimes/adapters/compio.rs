@@ -1,0 +1,3 @@
+//! The conformance suite on compio.
+
+serf_tests::conformance!(serf_tests::runtimes::Compio);

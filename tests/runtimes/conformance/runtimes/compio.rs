@@ -1,0 +1,30 @@
+//! compio, with io_uring where the kernel allows it.
+
+use std::time::Duration;
+
+use serf_runtime::{BindError, Events, Handle, Options};
+
+use crate::Runtime;
+
+/// A runtime of compio on the thread of the test.
+#[derive(Debug)]
+pub enum Compio {}
+
+impl Runtime for Compio {
+    fn run(test: impl Future<Output = ()>) {
+        let runtime = compio::runtime::Runtime::new();
+        runtime.expect("compio starts").block_on(test);
+    }
+
+    async fn bind_with_events(options: Options) -> Result<(Handle, Events), BindError> {
+        serf_compio::bind_with_events(options).await
+    }
+
+    async fn bind(options: Options) -> Result<Handle, BindError> {
+        serf_compio::bind(options).await
+    }
+
+    async fn sleep(duration: Duration) {
+        compio::time::sleep(duration).await;
+    }
+}
