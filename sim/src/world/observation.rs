@@ -190,6 +190,8 @@ pub enum What<'a> {
         /// The reason.
         error: &'a CommandError,
     },
+    /// The node has stopped, and reports that its leave is complete.
+    LeftCompletely,
 }
 
 /// A command or fault applied to a node.
@@ -250,7 +252,7 @@ impl What<'_> {
                 Wants::SENT
             }
             Self::MessageSent { .. } | Self::MessageEnded { .. } | Self::Rejected(_) => Wants::SENT,
-            Self::Unsent { .. } => Wants::SENT,
+            Self::Unsent { .. } | Self::LeftCompletely => Wants::SENT,
             Self::Streamed { .. } => Wants::STREAMS,
             Self::Asked { .. } | Self::Addressed { .. } | Self::Answered { .. } => Wants::QUERIES,
             Self::Datagram { .. } => Wants::DATAGRAMS,
@@ -284,7 +286,7 @@ impl Wants {
     /// [`What::Waits`].
     pub const WAITS: Self = Self(8);
     /// [`What::Sent`], [`What::Refused`], [`What::Rejected`], [`What::Unsent`], [`What::Wrote`],
-    /// [`What::Submitted`] and direct messages.
+    /// [`What::Submitted`], [`What::LeftCompletely`] and direct messages.
     pub const SENT: Self = Self(16);
     /// [`What::Done`] and [`What::Network`].
     pub const OPERATIONS: Self = Self(32);

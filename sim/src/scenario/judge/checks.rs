@@ -5,6 +5,7 @@ use super::keys::KeyOperations;
 use super::marked::Marked;
 use super::missing::Missing;
 use crate::Builder;
+use crate::check::Departures;
 use crate::check::{
     Admission, Backpressure, Calm, Check, ClockSkew, ClusterKeys, Commands, Coordinates, Delivery,
     FalseFailures, KeyValues, Lifeguard, MemberEvents, Messages, Metrics, NameVotes, Pairs,
@@ -95,6 +96,7 @@ impl Model {
                 .check(Calm::default())
                 .check(Commands::default())
                 .check(Coordinates::default())
+                .check(Departures::default())
                 .check(Lifeguard::default())
                 .check(MemberEvents::default())
                 .check(Metrics::default())
