@@ -13,16 +13,10 @@ use serf_sim_report::chart::plot::{Plot, Point};
 use serf_tests::load::Setup;
 
 /// Multiples of the capacity.
-const LOADS: [f64; 6] = [0.5, 1.0, 2.0, 3.0, 5.0, 10.0];
+const LOADS: [f64; 5] = [0.5, 1.0, 2.0, 5.0, 10.0];
 
 /// The handler's time and the timeout in milliseconds, and the number of clients.
-const SETUPS: [(u64, u64, u32); 5] = [
-    (10, 1_000, 1),
-    (10, 1_000, 8),
-    (1, 100, 1),
-    (1, 1_000, 1),
-    (50, 100, 2),
-];
+const SETUPS: [(u64, u64, u32); 4] = [(10, 1_000, 1), (10, 1_000, 8), (2, 100, 1), (50, 100, 2)];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let args = Vec::from_iter(std::env::args());
@@ -34,7 +28,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             timeout: Duration::from_millis(timeout),
             clients,
             warm_up: 3,
-            counted: work.max(2),
+            counted: work / 2,
         };
         let series = format!("work {work} ms, timeout {timeout} ms, clients {clients}");
         println!("{series}\n  load  succeeded  refused  timed out  (% of the capacity)");

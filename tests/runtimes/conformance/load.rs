@@ -73,10 +73,13 @@ impl Setup {
         let share = self.work.as_secs_f64() / self.counted as f64;
         loop {
             let second = node.uptime().as_secs();
-            if second >= self.warm_up + self.counted {
+            // The load lasts until the counted calls have ended. Otherwise they would have the server to themselves.
+            let end = self.warm_up + self.counted;
+            if node.uptime() >= Duration::from_secs(end) + self.timeout {
                 return Ok(());
             }
-            let weight = if second < self.warm_up { 0.0 } else { share };
+            let is_counted = (self.warm_up..end).contains(&second);
+            let weight = if is_counted { share } else { 0.0 };
             let (caller, calls) = (node.clone(), Arc::clone(calls));
             node.spawn(async move {
                 let reply = caller.request("node-0", b"work", self.timeout).await;

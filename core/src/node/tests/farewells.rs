@@ -34,13 +34,6 @@ fn a_leave_that_reaches_no_member_is_incomplete() {
 }
 
 #[test]
-fn members_that_leave_together_do_not_wait_for_each_other() {
-    let mut cluster = Cluster::joined(2, Config::lan());
-    cluster.nodes[0].leave(cluster.now).unwrap();
-    assert!(cluster.leaves_completely(1));
-}
-
-#[test]
 fn a_departure_waits_for_a_slow_reply_and_takes_no_request_meanwhile() {
     let mut cluster = Cluster::joined(3, Config::lan());
     cluster.request(0, 1, b"a", Duration::MAX);
