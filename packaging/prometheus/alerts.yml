@@ -75,7 +75,7 @@ groups:
           summary: "{{ $value | humanizePercentage }} of all probes get no direct answer in time"
           description: Run `serf reachability -explain`. If no path is broken, check the links between zones for loss and delay.
       - alert: SerfMemberLossy
-        expr: count by (job, member) (max_over_time(serf_member_lossy[1m]))
+        expr: count by (job, member) (max_over_time(serf_member_lossy[1m]) or max_over_time(serf_member_slow[1m]))
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -174,7 +174,7 @@ groups:
           description: /healthz has the details.
       - alert: SerfAgentNeedsAttention
         # The omitted warnings have alerts of their own.
-        expr: serf_health_warning{warning!~"even-split|handler-failed|no-tcp|old-key|partial-partition|template|unstable-members"} == 1
+        expr: serf_health_warning{warning!~"even-split|handler-failed|lossy-members|lossy-network|no-tcp|old-key|partial-partition|slow-members|template|unstable-members"} == 1
         for: 2m
         labels: { severity: warning }
         annotations:

@@ -29,9 +29,10 @@ use tokio::sync::{Notify, broadcast};
 use crate::cluster::catalogue::{Catalogue, STABLE_AFTER};
 use crate::cluster::catch_up::CatchUp;
 use crate::config::{Secrets, Settings};
-use crate::diagnostics::reachability::Reporter;
+use crate::diagnostics::reachability::{Cause, Culprits, Reporter};
 use crate::handler::Handlers;
 use crate::handler::event::AgentEvent;
+use crate::handler::failure::QueryFailures;
 use crate::monitoring::log::Log;
 use crate::monitoring::telemetry::{Reading, Telemetry, of_health, of_process, of_services};
 use crate::security::bans::Bans;
@@ -39,7 +40,7 @@ use crate::security::signing::Verifier;
 use crate::system::sync::lock;
 use health::key_age::{self, KeyAge};
 use health::{Health, Signs, address, minority, readiness};
-use operations::{diagnosis, rotation};
+use operations::{diagnosis, rollout, rotation};
 use publish::announcer::Announcer;
 use reports::story::Stories;
 use reports::{audit, lossy};
@@ -78,10 +79,13 @@ pub(crate) struct Agent {
     signs: Signs,
     lost: Mutex<minority::LostMembers>,
     pub(crate) reporter: Arc<Reporter>,
+    culprits: Mutex<Culprits>,
     surveys: diagnosis::Surveys,
     address: address::OwnAddress,
     key_age: KeyAge,
     pub(crate) rotation: Arc<rotation::Rotation>,
+    rollouts: rollout::Rollouts,
+    pub(crate) query_failures: Arc<QueryFailures>,
     started: SystemTime,
     readiness: readiness::Readiness,
     losses: lossy::LossMonitor,
@@ -109,6 +113,9 @@ impl Agent {
             rotation: rotation::Rotation::start(handle.clone(), settings, store.clone()),
             bans: Bans::new(handle.clone(), node_store.clone()),
             reporter: Reporter::new(handle.clone()),
+            rollouts: rollout::Rollouts::new(handle.name(), store.as_ref()),
+            query_failures: Arc::default(),
+            culprits: Mutex::default(),
             surveys: diagnosis::Surveys::default(),
             handle,
             log,
@@ -197,6 +204,7 @@ impl Agent {
         self.stories.note(self.handle.name(), event);
         self.losses.note(event, &self.stories);
         self.signs.note(event);
+        self.reporter.note(event);
         self.rotation.note(event);
         self.drains.note(self.handle.name(), event);
         if let Some(member) = self.catalogue.record(event) {
@@ -221,6 +229,8 @@ impl Agent {
 
     /// Derives the node's health from its statistics.
     pub(crate) fn health(&self, stats: &Stats) -> Health {
+        let stats = &self.without_passing_detours(stats);
+        self.signs.excuse(&lock(&self.culprits), self.handle.name());
         let leaving = self.is_stopping();
         let doubt = self.catalogue.current().and_then(|it| it.trust.reason());
         let mut health = self
@@ -251,6 +261,7 @@ impl Agent {
             .warning(snapshot.map(|trouble| format!("snapshot: {trouble}")))
             .warning(key_age::warning(self.key_age.used(stats)))
             .warning(self.rotation.warning())
+            .warning(self.rollout_warning())
             .warning(self.verifier.health_warning())
     }
 
@@ -279,9 +290,13 @@ impl Agent {
         readings.extend(of_health(ready, &health.reasons, &health.warnings));
         readings.extend(of_process(self.started));
         readings.extend(self.announcer.probe_metrics());
-        readings.extend(crate::monitoring::telemetry::of_lossy(
-            &self.losses.members(),
-        ));
+        let slow = lock(&self.culprits).names(&[Cause::Slow, Cause::Stalling]);
+        let mut lossy = lock(&self.culprits).names(&[Cause::Lossy]);
+        lossy.extend(self.losses.members());
+        lossy.sort();
+        lossy.dedup();
+        readings.extend(crate::monitoring::telemetry::of_lossy(&lossy));
+        readings.extend(crate::monitoring::telemetry::of_slow(&slow));
         readings.extend(of_services(
             &self.announcer.instances(),
             &self.catalogue.flapping(),

@@ -22,6 +22,7 @@ mod reachability;
 mod reload;
 mod remote;
 mod render;
+mod rollout;
 mod rtt;
 mod scenario;
 mod service;
@@ -77,6 +78,10 @@ const COMMANDS: &[Entry] = &[
     ),
     Entry::of::<reload::Reload>("reload", "Reloads the configuration of a running agent"),
     Entry::of::<render::Render>("render", "Renders a template with an agent's current data"),
+    Entry::of::<rollout::Rollout>(
+        "rollout",
+        "Runs a handler on members in batches, and stops at a failure",
+    ),
     Entry::of::<rtt::Rtt>("rtt", "Estimates the round-trip time between two members"),
     Entry::of::<scenario::Scenario>("scenario", "Describes a cluster as a scenario for serf-sim"),
     Entry::of::<service::Service>("service", "Lists, registers and drains services"),

@@ -1,4 +1,4 @@
-//! The flags with which `serf event` and `serf query` sign.
+//! The flags with which `serf event`, `serf query` and `serf rollout` sign.
 
 use std::path::PathBuf;
 

@@ -10,6 +10,9 @@ use crate::text::duration::GoDuration;
 /// The default `wait` of a template.
 const WAIT: &str = "2s:10s";
 
+/// The limit of `wait` and of `splay`.
+const LONGEST: Duration = Duration::from_secs(24 * 3600);
+
 #[derive(Debug, Clone, Default, PartialEq, Deserialize, Serialize)]
 #[serde(
     default,
@@ -24,6 +27,8 @@ pub(crate) struct RawTemplate {
     #[serde(skip_serializing_if = "String::is_empty")]
     command: String,
     wait: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    splay: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     perms: String,
     in_place: bool,
@@ -54,6 +59,16 @@ impl RawTemplate {
                 "wait is '{text}' (expected a duration or range, such as 2s or 2s:10s)"
             ))
         })?;
+        let splay = match self.splay.parse() {
+            _ if self.splay.is_empty() => Duration::ZERO,
+            Ok(GoDuration(splay)) if splay <= LONGEST => splay,
+            _ => {
+                let text = &self.splay;
+                return Err(invalid(&format!(
+                    "splay is '{text}' (expected a duration of at most 24h, such as 30s)"
+                )));
+            }
+        };
         let perms = match self.perms.as_str() {
             "" => None,
             text => match u32::from_str_radix(text, 8) {
@@ -72,6 +87,7 @@ impl RawTemplate {
             check: given(self.check),
             command: given(self.command),
             wait,
+            splay,
             perms,
             in_place: self.in_place,
         })
@@ -85,6 +101,6 @@ fn wait(text: &str) -> Option<Wait> {
         Some((quiet, most)) => (time(quiet)?, time(most)?),
         None => (time(text)?, time(text)?.checked_mul(4)?),
     };
-    let bounded = quiet <= most && most <= Duration::from_secs(24 * 3600);
+    let bounded = quiet <= most && most <= LONGEST;
     bounded.then_some(Wait { quiet, most })
 }

@@ -11,8 +11,9 @@ use super::console::{Console, local_addr, shown_addr};
 use super::handover::Handover;
 use super::source::{Loaded, Source, host_name};
 use super::{addresses, http, network, reaper};
-use crate::agent::health::{address, conditions, key_age};
+use crate::agent::health::{address, conditions, key_age, symptoms};
 use crate::agent::join::mdns;
+use crate::agent::operations::requests;
 use crate::agent::reports::{audit, dissemination, pings, storage};
 use crate::agent::{Agent, events};
 use crate::config::Settings;
@@ -69,6 +70,7 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let discovery = &loaded.discovery;
     let agent = Arc::new(agent);
     let events = tokio::spawn(events::follow(Arc::clone(&agent), node_events, checkpoints));
+    agent.recover_rollout().await;
     Arc::clone(&agent.announcer).start().await;
     let mut templates = Templates::new(Arc::clone(&agent.telemetry));
     templates.follow(agent.catalogue(), discovery.templates.clone());
@@ -85,6 +87,7 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let rpc_addr = start_rpc(settings, &agent, request_reload, setup.subscribe()).await?;
     // Handlers start last, because they may use RPC.
     spawn_handlers(&agent);
+    tokio::spawn(requests::serve(Arc::clone(&agent)));
     if let Some(addr) = &settings.http_addr {
         http::start(addr, &agent, discovery, demo).await?;
     }
@@ -125,6 +128,7 @@ fn spawn_watchers(agent: &Arc<Agent>, settings: &Settings) {
     tokio::spawn(dissemination::watch(Arc::clone(agent)));
     tokio::spawn(Arc::clone(&agent.reporter).watch());
     tokio::spawn(pings::watch(Arc::clone(agent)));
+    tokio::spawn(symptoms::watch(Arc::clone(agent), &settings.protocol));
     if settings.snapshot.is_some() {
         tokio::spawn(storage::watch(Arc::clone(agent)));
     }

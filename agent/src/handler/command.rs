@@ -87,6 +87,9 @@ pub(super) async fn invoke(
                 tracing::warn!(target: "agent", "Event '{kind}' script output: {line}");
             }
             tracing::error!(target: "agent", "Error invoking script '{command}': {failure}");
+            if let AgentEvent::Query(query, _) = event {
+                super::failure::report(node, query, &failure, &text).await;
+            }
             Outcome::Failed
         }
     }
@@ -110,7 +113,7 @@ async fn answer(node: &Handle, event: &AgentEvent, output: &[u8]) -> bool {
     )
 }
 
-fn describe(status: ExitStatus) -> String {
+pub(super) fn describe(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("exit status {code}"),
         (None, Some(signal)) => format!("killed by signal {signal}"),
@@ -118,7 +121,7 @@ fn describe(status: ExitStatus) -> String {
     }
 }
 
-async fn execute(
+pub(super) async fn execute(
     command: &str,
     limit: Option<Duration>,
     local: &Local,

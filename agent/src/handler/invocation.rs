@@ -10,6 +10,8 @@ use crate::handler::event::AgentEvent;
 pub(super) struct Local {
     pub(super) name: String,
     pub(super) tags: Tags,
+    /// The id of the roll-out that the handler runs for, if any.
+    pub(super) rollout: Option<String>,
     /// Where `serf` reaches the agent, if that is known.
     pub(super) rpc_addr: Option<String>,
 }
@@ -20,6 +22,7 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
     let Local {
         name,
         tags,
+        rollout,
         rpc_addr,
     } = local;
     let role = tags.get("role").map_or("", String::as_str);
@@ -35,6 +38,9 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
     set("SERF_EVENT", event.kind());
     set("SERF_SELF_NAME", name);
     set("SERF_SELF_ROLE", role);
+    if let Some(id) = rollout {
+        set("SERF_ROLLOUT", id);
+    }
     match event {
         AgentEvent::Member { .. } | AgentEvent::Loss(_) => {}
         AgentEvent::User(event, _) => {
@@ -123,7 +129,7 @@ mod tests {
         let local = Local {
             name: "a".to_owned(),
             tags: tags.into(),
-            rpc_addr: None,
+            ..Local::default()
         };
         let told = |event| {
             let mut told = variables(&local, &event);
@@ -161,6 +167,7 @@ mod tests {
     fn a_nul_in_remote_text_is_replaced_and_handlers_get_the_rpc_address() {
         let local = Local {
             name: "a".to_owned(),
+            rollout: None,
             tags: [("x".to_owned(), "1\0".to_owned())].into(),
             rpc_addr: Some("127.0.0.1:7373".to_owned()),
         };

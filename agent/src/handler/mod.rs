@@ -9,10 +9,12 @@
 //! - `schedule`: which job starts when
 //! - `runner`: the task that starts them; `gate`: its last check; `selection`: listing and purging
 //! - `command`, `invocation`, `output`: one process, its input and its output
+//! - `failure`: tells the sender of a query why its handler has failed
 
 mod backlog;
 mod command;
 pub(crate) mod event;
+pub(crate) mod failure;
 mod filter;
 mod gate;
 mod invocation;

@@ -1,5 +1,7 @@
 //! Runs the queued jobs.
 
+mod step;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -48,6 +50,8 @@ struct State {
     starting: BTreeMap<Arc<str>, Job>,
     /// The commands whose process runs.
     running: BTreeSet<Arc<str>>,
+    /// A command runs while it holds its lock, because the step of a roll-out bypasses the queue.
+    turns: BTreeMap<Arc<str>, Arc<tokio::sync::Mutex<()>>>,
     /// Whether no job may start.
     paused: bool,
     /// The queries in progress to which a handler's response was too large.
@@ -71,10 +75,11 @@ impl Handlers {
             local: Local {
                 name: name.to_owned(),
                 tags,
-                rpc_addr: None,
+                ..Local::default()
             },
             starting: BTreeMap::new(),
             running: BTreeSet::new(),
+            turns: BTreeMap::new(),
             paused: false,
             too_large: BTreeSet::new(),
             deferring: false,
@@ -319,6 +324,7 @@ impl Handlers {
         telemetry: &Telemetry,
         node: &Handle,
     ) -> Option<NoAnswer> {
+        let _turn = self.exclusive(&job.command).await;
         let is_filtered_out = self.lock().queue.is_filtered_out(job);
         let refusal = match is_filtered_out {
             true => Some("the handler's filter has changed".to_owned()),

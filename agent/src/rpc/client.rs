@@ -2,6 +2,7 @@
 
 mod reachability;
 mod requests;
+mod rollouts;
 mod scenario;
 mod services;
 mod storage;

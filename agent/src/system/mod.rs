@@ -6,6 +6,7 @@
 //! - `store`: the file that outlasts a restart
 
 pub(crate) mod connection_limit;
+pub(crate) mod secrets;
 pub(crate) mod shell;
 pub(crate) mod store;
 pub(crate) mod sync;

@@ -64,3 +64,73 @@ fn changes_are_logged_with_their_client_and_on_peers_with_their_member() {
         assert!(!agent.process.lines().concat().contains("private"));
     }
 }
+
+#[test]
+fn every_change_and_every_wrong_token_is_logged() {
+    let a = start(
+        "a",
+        &["-set=http_auth=long-token", "-set=rpc_auth=rpc-token"],
+    );
+    for (command, line) in [
+        ("event deploy private", "asks to send the event \"deploy\""),
+        (
+            "query -timeout=1ms load private",
+            "asks to send the query \"load\"",
+        ),
+        ("tags -set role=private", "asks to set the tags role"),
+        (
+            "service -add web -port 80",
+            "asks to register the service \"web\"",
+        ),
+        (
+            "service -deregister web",
+            "asks to deregister the service \"web\"",
+        ),
+        (
+            "state -local -set k=private",
+            "asks to set the local key \"k\"",
+        ),
+        (
+            "force-leave b",
+            "asks to force the leave of the member \"b\"",
+        ),
+        ("join 127.0.0.1:x", "asks to join 127.0.0.1:x"),
+        ("queue -purge", "asks to purge"),
+        ("members -rpc-auth=private", "shows a wrong token"),
+    ] {
+        let (name, args) = command.split_once(' ').unwrap();
+        let args = Vec::from_iter(["-rpc-auth=rpc-token"].into_iter().chain(args.split(' ')));
+        a.run(Which::Ours, name, &args);
+        assert!(a.process.wait_for(line).contains("Audit: RPC client 127."));
+    }
+    for token in ["private", "long-token"] {
+        let header = format!("Authorization: Bearer {token}");
+        ask(&a, "POST", "/v1/event?name=restart", &[&header]);
+    }
+    a.process.wait_for("asks to send the event \"restart\"");
+    let mut lines = a.process.lines();
+    assert!(!lines.concat().contains("private"));
+    lines.retain(|line| line.contains("Audit: HTTP client"));
+    assert!(lines[0].ends_with("shows a wrong token"), "{lines:?}");
+}
+
+#[test]
+fn an_import_is_one_line() {
+    let a = start("a", &[]);
+    let b = start("b", &[&format!("-join={}", a.ip)]);
+    let keys = (0..3000).map(|n| (format!("app/{n:04}"), "value"));
+    let keys = serde_json::to_string(&std::collections::BTreeMap::from_iter(keys)).unwrap();
+    let files = crate::support::Scratch::new("import");
+    a.run(
+        Which::Ours,
+        "state",
+        &["-import", &files.write("keys.json", &keys)],
+    );
+    a.process
+        .wait_for("asks to set 3000 cluster keys, from \"app/0000\" to \"app/2999\"");
+    b.process.wait_for("to \"app/2999\"");
+    let audited =
+        |agent: &crate::support::Agent| agent.process.lines().concat().matches("Audit").count();
+    assert_eq!(audited(&a), 1);
+    assert!(audited(&b) < 20, "{:?}", b.process.lines());
+}

@@ -91,3 +91,49 @@ fn a_balancer_lists_only_the_live_backends_that_it_can_connect_to() {
     wait_for_end(&lb, "unreachable-backends");
     assert_eq!(listed(&lb), 2);
 }
+
+#[test]
+fn a_member_that_keeps_stalling_is_named_everywhere() {
+    let patient = "-set=detection_time=10m";
+    let a = start("a", &[patient]);
+    let join = format!("-join={}", a.ip);
+    let [_b, c] = ["b", "c"].map(|name| start(name, &[patient, &join]));
+    // The pauses are the fault, and not a wait for anything.
+    let script = format!(
+        "while kill -STOP {0}; do sleep 2.5; kill -CONT {0}; sleep 0.3; done",
+        c.process.id()
+    );
+    let _stalls =
+        crate::support::Process::of(std::process::Command::new("sh").args(["-c", &script]));
+    a.process.wait_for("Suspect c has failed");
+    wait_for_condition(&a, "slow-members", "c");
+    let metrics = ask(&a, "GET", "/metrics", &[]).1;
+    assert!(metrics.contains("serf_member_slow{member=\"c\"} 1"));
+    eventually("the explanation", || {
+        let troubles = get(&a, "/v1/reachability")?["troubles"].to_string();
+        let is_named = troubles.contains("\"stalling\"") && troubles.contains("\"c\"");
+        is_named.then_some(()).ok_or(troubles)
+    });
+}
+
+#[test]
+fn a_member_with_another_key_is_not_called_down() {
+    let key = "-encrypt=AAAAAAAAAAAAAAAAAAAAAA==";
+    let a = start("a", &[key]);
+    let join = format!("-join={}", a.ip);
+    let [_b, c] = ["b", "c"].map(|name| start(name, &[key, &join]));
+    a.wait_for_members(&["a", "b", "c"].map(|name| (name, "alive")));
+    let ip = c.ip;
+    drop(c);
+    let args = [
+        "-encrypt=BBBBBBBBBBBBBBBBBBBBBA==",
+        "-retry-interval=1s",
+        &format!("-retry-join={}", a.ip),
+    ];
+    a.wait_for_members(&[("a", "alive"), ("b", "alive"), ("c", "failed")]);
+    let _c = Agent::start_at(Which::Ours, ip, "c", &args);
+    wait_for_condition(&a, "wrong-key", "c");
+    let text = stdout(&a.run(Which::Ours, "reachability", &["-explain"]));
+    assert!(text.starts_with("The gossip key of c differs"), "{text}");
+    assert!(!text.contains("down or cut off"), "{text}");
+}

@@ -44,6 +44,7 @@ mod registration;
 mod released;
 mod reload;
 mod restarts;
+mod rollouts;
 mod rotation;
 mod rpc_client;
 mod rpc_guards;

@@ -289,6 +289,22 @@ fn an_outage_comes_first_with_its_reason_also_if_it_began_before_the_page_was_op
 
 #[serf_test_macros::needs(browser)]
 #[test]
+fn members_with_trouble_come_first_and_show_their_tags() {
+    let browser = Browser::start(390);
+    let a = crate::containers::start("a", &["-set=detection_time=10m"]);
+    let join = format!("-join={}", a.ip);
+    let _b = crate::containers::start("b", &[&join, "-tag=rack=r1"]);
+    let z = crate::containers::start("z", &[&join, "-tag=rack=r7"]);
+    browser.open(&format!("http://{}:7374/", a.ip));
+    browser.wait_for("$('list').children.length === 3");
+    z.process.signal("STOP");
+    browser.wait_for("troubles.has('z') && $('list').firstChild.innerText.includes('rack=r7')");
+    browser.wait_for("!$('list').innerText.includes('rack=r1')");
+    browser.assert_fits_the_screen();
+}
+
+#[serf_test_macros::needs(browser)]
+#[test]
 fn a_thousand_members_are_summarised() {
     let browser = Browser::start(390);
     let ip = fresh_ip();

@@ -224,3 +224,25 @@ fn a_mounted_file_is_written_in_place_even_in_a_read_only_directory() {
         assert_eq!(fs::read_to_string(behind).unwrap(), "a");
     }
 }
+
+#[test]
+fn a_splay_spreads_the_commands_of_one_change() {
+    let scratch = Scratch::new("splay");
+    let source = scratch.write("source", "new");
+    let template = |index: usize| {
+        json!({
+            "source": source, "destination": scratch.write(&format!("file{index}"), "old"), "wait": "0s",
+            "splay": "4s", "command": format!("date +%s%3N >> {}", scratch.path("times")),
+        })
+    };
+    let config = json!({ "templates": Vec::from_iter((0..12).map(template)) });
+    let config = scratch.write("agent.json", &config.to_string());
+    let _agent = Agent::start(Which::Ours, "a", &["-config-file", &config]);
+    let times: Vec<u64> = eventually("all commands", || {
+        let text = fs::read_to_string(scratch.path("times")).unwrap_or_default();
+        let times = Vec::from_iter(text.lines().map(|line| line.parse().unwrap()));
+        (times.len() == 12).then_some(times).ok_or(text)
+    });
+    // Twelve random delays fall within one second once in 100,000 runs.
+    assert!(times[11] - times[0] > 1000, "{times:?}");
+}

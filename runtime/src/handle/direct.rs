@@ -108,6 +108,23 @@ impl Handle {
         Ok(self.invoke(command).await?.map(drop)?)
     }
 
+    /// Refuses a request that is not meant for this application. The requester gets the same error as from a
+    /// node that has no subscription to requests, and does not wait for its timeout.
+    ///
+    /// # Errors
+    /// Fails as [`reply`](Self::reply) does.
+    pub async fn refuse(&self, request: &Request) -> Result<(), CallError> {
+        let request = request.clone();
+        let command = |caller: Reply<_>| {
+            Kind::with_owner(move |owner, now| {
+                let sent = owner.node().reply(&request, None, now);
+                owner.accepted(Accepted::Exchange { bytes: 0 });
+                caller.send(sent);
+            })
+        };
+        Ok(self.invoke(command).await?.map(drop)?)
+    }
+
     async fn send_direct(
         &self,
         member: &str,

@@ -10,6 +10,7 @@ use serf_tokio::{Stats, Stopped};
 
 use super::detour_paths;
 use crate::agent::Agent;
+use crate::diagnostics::reachability::{Cause, LASTING};
 use crate::rpc::protocol::Happening;
 use crate::system::sync::lock;
 use crate::text;
@@ -78,7 +79,8 @@ impl Agent {
     /// Returns the conditions that `serf reachability -explain` explains.
     pub(crate) fn network_conditions(&self, stats: &Stats) -> Vec<Condition> {
         let mut conditions = Vec::from_iter(self.minority(stats.alive));
-        conditions.extend(detoured(stats));
+        conditions.extend(self.culprit_conditions());
+        conditions.extend(detoured(&self.without_passing_detours(stats)));
         // An agent that is cut off cannot connect to the members that it still lists as alive.
         if stats.reachability.side != Side::CutOff {
             let peers = self.reporter.peers_without_tcp();
@@ -96,14 +98,66 @@ impl Agent {
         &self,
         stats: &Stats,
     ) -> impl Iterator<Item = Condition> + use<> {
-        let mut unstable = self.catalogue.flapping();
-        unstable.extend(self.losses.members());
+        let unstable = self.unstable_members();
         let unstable = Condition::warning(
             "unstable-members",
             "these members keep missing probes, or keep failing and returning",
             unstable.iter().map(Name::to_string).collect(),
         );
         [cut_off(stats), unstable].into_iter().flatten()
+    }
+
+    /// Returns the members that keep missing probes or failing, unless a more exact cause is known.
+    pub(in crate::agent) fn unstable_members(&self) -> Vec<Name> {
+        let mut unstable = self.catalogue.flapping();
+        let mut missing_probes = self.losses.members();
+        let named = lock(&self.culprits).names(&[Cause::Lossy, Cause::Slow, Cause::Stalling]);
+        missing_probes.retain(|member| !named.contains(member));
+        unstable.extend(missing_probes);
+        unstable.into_iter().collect()
+    }
+
+    fn culprit_conditions(&self) -> impl Iterator<Item = Condition> + use<> {
+        let culprits = lock(&self.culprits);
+        let strings = |names: Vec<Name>| names.iter().map(Name::to_string).collect();
+        let unclear = culprits.unclear.iter().map(|it| it.member.to_string());
+        let conditions = [
+            Condition::warning(
+                "wrong-key",
+                "this agent cannot decrypt what these members send, so their gossip keys differ",
+                strings(self.reporter.undecryptable_peers()),
+            ),
+            Condition::warning(
+                "lossy-members",
+                "these members lose packets",
+                strings(culprits.names(&[Cause::Lossy])),
+            ),
+            Condition::warning(
+                "slow-members",
+                "these members have slow round trips, or their process keeps stalling",
+                strings(culprits.names(&[Cause::Slow, Cause::Stalling])),
+            ),
+            Condition::warning(
+                "lossy-network",
+                "this agent cannot tell which member or link loses or delays the packets of these members",
+                unclear.collect(),
+            ),
+        ];
+        conditions.into_iter().flatten()
+    }
+
+    /// Returns the statistics without the detours that a member's keys, loss or delay explain.
+    pub(in crate::agent) fn without_passing_detours(&self, stats: &Stats) -> Stats {
+        let culprits = lock(&self.culprits);
+        let is_culprit = culprits.includes(self.handle.name());
+        let undecryptable = self.reporter.undecryptable_peers();
+        let mut stats = stats.clone();
+        stats.reachability.detours.retain(|detour| {
+            let is_passing =
+                detour.age < LASTING && (is_culprit || culprits.includes(&detour.member));
+            !is_passing && !undecryptable.contains(&detour.member)
+        });
+        stats
     }
 
     fn minority(&self, alive: usize) -> Option<Condition> {

@@ -2,6 +2,7 @@
 //!
 //! - `readiness`: whether clients should be sent to this agent
 //! - `conditions`: lasting problems between this agent and other members
+//! - `symptoms`: which members are lossy, slow or stalling
 //! - `minority`: whether this agent has lost half of its cluster
 //! - `address`: whether the host still has the node's address
 //! - `key_age`: whether the gossip key must be replaced
@@ -11,6 +12,7 @@ pub(crate) mod conditions;
 pub(crate) mod key_age;
 pub(super) mod minority;
 pub(super) mod readiness;
+pub(crate) mod symptoms;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
@@ -21,6 +23,7 @@ use serf_core::{Event, Name, PeerPath};
 use serf_tokio::Stats;
 use tokio::time::Instant;
 
+use crate::diagnostics::reachability::Culprits;
 use crate::monitoring::telemetry::HandlerStats;
 use crate::system::sync::lock;
 
@@ -146,6 +149,14 @@ impl Signs {
         }
         let members: BTreeSet<_> = probes.iter().map(|(member, _)| member).collect();
         members.len().max(over_streams)
+    }
+
+    /// Forgets the probes that a lossy or slow member explains, which may be this one. No filter is to blame.
+    pub(super) fn excuse(&self, culprits: &Culprits, local: &Name) {
+        if culprits.includes(local) {
+            lock(&self.unreached).clear();
+        }
+        lock(&self.unreached).retain(|(member, _)| !culprits.includes(member));
     }
 
     /// Returns the health of a node with these statistics.

@@ -76,8 +76,12 @@ impl Agent {
         let stats = self.handle.stats().await?;
         let lost = lock(&self.lost).ages(Instant::now());
         let mut problems = Vec::new();
+        let mut causes = Vec::new();
         if stats.cannot_decrypt {
-            problems.push("This agent cannot decrypt its cluster's traffic.".to_owned());
+            causes.push("This agent cannot decrypt its cluster's traffic.".to_owned());
+        }
+        if self.address.lost().is_some() {
+            causes.push("This host no longer has the address at which peers expect it.".to_owned());
         }
         if stats.alive <= 1 && lost.is_empty() {
             problems.push("This agent knows no other live member.".to_owned());
@@ -90,6 +94,14 @@ impl Agent {
         if lost.is_empty() && stats.health_score >= UNWELL {
             problems.push("This agent's recent probes were late or unanswered.".to_owned());
         }
-        Ok(LocalView { lost, problems })
+        let unstable = self.unstable_members();
+        let culprits = lock(&self.culprits).clone();
+        Ok(LocalView {
+            lost,
+            problems,
+            causes,
+            culprits,
+            unstable,
+        })
     }
 }

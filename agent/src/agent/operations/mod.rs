@@ -2,11 +2,14 @@
 //!
 //! - `rotation`: replaces the gossip key
 //! - `applied`: waits until every member has applied this agent's tags and services
+//! - `rollout`: runs a handler on members in batches; `requests`: receives its direct requests
 //! - `diagnosis`: surveys the paths between members
 //!
-//! Each asks the other agents with a query of a reserved name, which `events::verified` passes to its
+//! The others ask with a query of a reserved name, which `events::verified` passes to its
 //! responder. A new procedure of this kind gets a module here, and its command a file in `cli`.
 
 pub(super) mod applied;
 pub(crate) mod diagnosis;
+pub(crate) mod requests;
+pub(crate) mod rollout;
 pub(super) mod rotation;

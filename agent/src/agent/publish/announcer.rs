@@ -99,6 +99,10 @@ impl Announcer {
         instances
     }
 
+    pub(in crate::agent) const fn services(&self) -> &Arc<Services> {
+        &self.services
+    }
+
     /// Returns the metrics of the health checks.
     pub(crate) fn probe_metrics(&self) -> Vec<Reading> {
         self.services.probe_metrics()
@@ -249,20 +253,22 @@ impl Announcer {
         applied::wait(&self.handle, round, limit).await
     }
 
-    /// Reports success, or a failure with its reason, to the TTL checks of an instance.
+    /// Reports success, or a failure with its reason, to the TTL checks of an instance. Returns whether that
+    /// changed it.
     pub(crate) async fn heartbeat(
         &self,
         id: &str,
         failure: Option<&str>,
-    ) -> Result<(), ServiceError> {
+    ) -> Result<bool, ServiceError> {
         let failure = failure.map(|reason| match reason {
             "" => "the service reported a failure",
             reason => reason,
         });
-        if self.services.heartbeat(id, failure)? {
+        let is_changed = self.services.heartbeat(id, failure)?;
+        if is_changed {
             self.publish_services().await?;
         }
-        Ok(())
+        Ok(is_changed)
     }
 
     async fn own_state(&self) -> Result<Arc<NodeState>, CallError> {

@@ -1,51 +1,22 @@
-//! The audit trail: log lines that say who has changed keys, bans, drains and cluster keys.
+//! The audit trail: log lines that say who has changed what other members run or see.
 //!
-//! An agent logs the requests of its clients before it carries them out, and the changes that reach it
-//! from other members. No line has a gossip key or the value of a cluster key.
+//! An agent logs the requests of its clients (`client`), and the changes that reach it from other members. No line
+//! has a key, a token, a payload or the value of a key. Many changes at once are one line (`bursts`).
+
+mod bursts;
+mod client;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 
-use serf_core::{Event, MemberEvent, MemberEventKind, Name, StateScope};
+use serf_core::{Event, MemberEvent, MemberEventKind, Name};
 use serf_tokio::Stopped;
 
 use crate::agent::Agent;
-use crate::cluster::catalogue::{Instance, RECORD_PREFIX, State, is_internal};
-use crate::discovery::service::WHOLE_HOST;
+use crate::cluster::catalogue::{Instance, RECORD_PREFIX, State};
 use crate::system::sync::lock;
-
-/// A client of RPC or HTTP, as the log names it.
-#[derive(Debug, Clone)]
-pub(crate) struct Client(String);
-
-impl Client {
-    pub(crate) fn new(protocol: &str, peer: impl Display) -> Self {
-        Self(format!("{protocol} client {peer}"))
-    }
-
-    pub(crate) fn asks_to(&self, action: impl Display) {
-        tracing::info!(target: "agent", "Audit: {} asks to {action}", self.0);
-    }
-
-    pub(crate) fn asks_to_drain(&self, name: &str, out: bool) {
-        let verb = if out { "drain" } else { "restore" };
-        if name == WHOLE_HOST {
-            self.asks_to(format_args!("{verb} this host"));
-        } else {
-            self.asks_to(format_args!("{verb} the service {name:?}"));
-        }
-    }
-
-    /// Local keys are left out, except for those that hold bans and services.
-    pub(crate) fn asks_to_write(&self, scope: StateScope, verb: &str, key: &str) {
-        if scope != StateScope::Local {
-            self.asks_to(format_args!("{verb} the cluster key {key:?}"));
-        } else if is_internal(key) {
-            self.asks_to(format_args!("{verb} the local key {key:?}"));
-        }
-    }
-}
+use bursts::Bursts;
+pub(crate) use client::Client;
 
 /// The ids of a member's drained instances. It may announce one in a tag, in a record, or in both.
 #[derive(Debug, Default)]
@@ -124,22 +95,31 @@ async fn watch_records(agent: &Agent) -> Result<(), Stopped> {
 async fn watch_cluster_keys(agent: &Agent) -> Result<(), Stopped> {
     let mut states = agent.handle.states().await?;
     let mut known = states.cluster();
+    let bursts = Bursts::default();
     loop {
         states.changed().await?;
         let current = states.cluster();
+        let mut by_writer: BTreeMap<Option<&Name>, Vec<&str>> = BTreeMap::new();
         for key in current.changed_since(&known) {
-            match current.value(key) {
-                _ if current.get(key) == known.get(key) => {}
-                Some((writer, _)) if writer == agent.handle.name() => {}
-                Some((writer, _)) => {
-                    tracing::info!(target: "agent", "Audit: member {writer} has set the cluster key {key:?}");
-                }
-                None => {
-                    tracing::info!(target: "agent", "Audit: the cluster key {key:?} was deleted");
-                }
+            let writer = current.value(key).map(|(writer, _)| writer);
+            if current.get(key) != known.get(key) && writer != Some(agent.handle.name()) {
+                by_writer.entry(writer).or_default().push(key);
             }
             // A join can bring thousands of keys, and this thread answers probes.
             tokio::task::coop::consume_budget().await;
+        }
+        for (writer, keys) in by_writer {
+            match writer {
+                Some(writer) => {
+                    bursts.log(&format!("member {writer} has set"), "cluster key", &keys)
+                }
+                None if bursts.absorbs("a member has deleted", "cluster key", &keys) => {}
+                None => {
+                    for key in keys {
+                        tracing::info!(target: "agent", "Audit: the cluster key {key:?} was deleted");
+                    }
+                }
+            }
         }
         known = current;
     }

@@ -35,9 +35,18 @@ pub(crate) use instance::{
 };
 pub(crate) use snapshot::{AllStates, Directory, Endpoint, Host, Snapshot, Trust};
 
+/// Starts the cluster keys that describe roll-outs.
+pub(crate) const ROLLOUT_PREFIX: &str = "serf/rollout/";
+
+/// The local key in which an agent says that it is lossy, slow or stalling.
+pub(crate) const SYMPTOMS_KEY: &str = "serf/symptoms";
+
 /// Returns true for the keys in which agents publish their own records.
 pub(crate) fn is_internal(key: &str) -> bool {
-    key.starts_with(RECORD_PREFIX) || key == crate::security::bans::STATE_KEY
+    key.starts_with(RECORD_PREFIX)
+        || key.starts_with(ROLLOUT_PREFIX)
+        || key == SYMPTOMS_KEY
+        || key == crate::security::bans::STATE_KEY
 }
 
 /// Receives snapshots. The initial one has no hosts and is [`Trust::Alone`].

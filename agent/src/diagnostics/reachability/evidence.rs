@@ -6,7 +6,12 @@ use std::time::Duration;
 
 use serf_core::{Name, Tags};
 
+use super::culprits::Culprits;
+use super::keys;
 use super::report::{Report, Udp};
+
+/// Loss and delay make a path look broken for less than this.
+pub(crate) const LASTING: Duration = Duration::from_secs(30);
 
 /// What the agent that asks knows by itself.
 #[derive(Debug, Default)]
@@ -15,6 +20,11 @@ pub(crate) struct LocalView {
     pub(crate) lost: BTreeMap<Name, Duration>,
     /// Sentences about problems that no report shows.
     pub(crate) problems: Vec<String>,
+    /// Sentences about problems of its own that cause others.
+    pub(crate) causes: Vec<String>,
+    pub(crate) culprits: Culprits,
+    /// The members that keep missing probes or failing, and are no culprits.
+    pub(crate) unstable: Vec<Name>,
 }
 
 /// What has come back from a member.
@@ -36,6 +46,8 @@ pub(super) struct Peer {
     pub(super) ip: Option<IpAddr>,
     pub(super) tags: Tags,
     pub(super) contact: Contact,
+    /// Whether its release sends reports.
+    pub(super) can_report: bool,
 }
 
 impl Peer {
@@ -67,6 +79,8 @@ pub(super) struct Evidence {
     /// Sorted by name.
     pub(super) peers: Vec<Peer>,
     pub(super) paths: Vec<Path>,
+    /// The members whose gossip keys differ from those of the rest.
+    pub(super) with_other_keys: Vec<usize>,
     pub(super) local: LocalView,
     /// Why the other members were not asked.
     pub(super) not_asked: Option<String>,
@@ -79,6 +93,10 @@ impl Evidence {
         local: LocalView,
     ) -> Self {
         peers.sort_by(|one, other| one.name.cmp(&other.name));
+        let outsiders = keys::outsiders(reports);
+        let has_other_keys =
+            Vec::from_iter(peers.iter().map(|it| outsiders.contains(it.name.as_str())));
+        let is_culprit = Vec::from_iter(peers.iter().map(|it| local.culprits.includes(&it.name)));
         let indices: BTreeMap<&str, usize> = peers
             .iter()
             .enumerate()
@@ -109,7 +127,15 @@ impl Evidence {
             }
         }
         paths.retain(|path| path.lacks_udp() || path.lacks_tcp);
+        // A path that fails for a known cause at one of its ends is no fault of the network.
+        paths.retain(|path| {
+            let at_an_end = |flags: &[bool]| flags[path.from] || flags[path.to];
+            let is_due_to_keys = at_an_end(&has_other_keys) && !path.lacks_tcp;
+            let is_due_to_loss = at_an_end(&is_culprit) && path.age < LASTING;
+            !is_due_to_keys && !is_due_to_loss
+        });
         Self {
+            with_other_keys: (0..peers.len()).filter(|&it| has_other_keys[it]).collect(),
             peers,
             paths,
             local,
@@ -124,6 +150,17 @@ impl Evidence {
             .filter(|(_, peer)| test(peer))
             .map(|(index, _)| index)
             .collect()
+    }
+
+    /// Returns the members with this contact, less those for which a cause is known.
+    pub(super) fn unexplained(&self, contact: Contact) -> Vec<usize> {
+        let named = &self.local.culprits.named;
+        let mut members = self.select(|peer| {
+            let is_culprit = named.iter().any(|it| it.member == peer.name);
+            peer.contact == contact && (contact == Contact::Failed || !is_culprit)
+        });
+        members.retain(|member| self.with_other_keys.binary_search(member).is_err());
+        members
     }
 
     /// Returns whether at least as many members are missing as are reached. A member that has failed and

@@ -83,18 +83,34 @@ pub(super) struct Block {
 impl Grouping {
     pub(super) fn explaining(evidence: &Evidence) -> Self {
         let peers = &evidence.peers;
+        let candidates = Self::candidates(peers);
+        let missing = evidence.select(|peer| !peer.is_reached());
+        // Large clusters nearly always list some failed members, which must not decide how a partition is described.
+        let chosen = if !evidence.paths.is_empty() {
+            best(candidates, |it| it.fit_to_paths(evidence))
+        } else if evidence.is_minority() {
+            best(candidates, Self::fit_to_missing)
+        } else {
+            most_filled(candidates, peers, &missing)
+        };
+        chosen.unwrap_or_else(|| Self::by_side(evidence))
+    }
+
+    /// Returns the grouping whose whole groups account for the most of these members.
+    pub(super) fn covering(evidence: &Evidence, members: &[usize]) -> Self {
+        let peers = &evidence.peers;
+        let is_worth_it = members.len() > 1;
+        let chosen = is_worth_it.then(|| most_filled(Self::candidates(peers), peers, members));
+        let whole = || Self::new("", peers, |_| (), |_, _| String::new());
+        chosen.flatten().unwrap_or_else(whole)
+    }
+
+    fn candidates(peers: &[Peer]) -> Vec<Self> {
         let mut candidates = Vec::from_iter(tag_keys(peers).map(|key| Self::by_tag(peers, key)));
         candidates.extend(PREFIXES.map(|prefixes| Self::by_subnet(peers, prefixes)));
         // One group explains nothing, and nor does a group for each member.
         candidates.retain(|candidate| (2..peers.len()).contains(&candidate.groups.len()));
-        let chosen = if evidence.paths.is_empty() && peers.iter().all(Peer::is_reached) {
-            candidates
-                .into_iter()
-                .find(|candidate| is_location(&candidate.key))
-        } else {
-            best(candidates, evidence)
-        };
-        chosen.unwrap_or_else(|| Self::by_side(evidence))
+        candidates
     }
 
     /// Puts members with equal values in one group. Groups are in the order of their values.
@@ -175,21 +191,26 @@ impl Grouping {
         blocks
     }
 
-    /// Returns the share, in percent, of the pairs of members in affected groups that are affected
-    /// themselves, and how many statements about groups that takes.
-    fn fit(&self, evidence: &Evidence) -> (u64, usize) {
-        let pairs = |one: usize, other: usize| one as u64 * other as u64;
+    /// Returns the share, in percent, of the pairs of members in affected groups that are affected themselves, and
+    /// how many statements about groups that takes. Each pair of groups weighs as much as it has broken paths, so a
+    /// stray one changes little.
+    fn fit_to_paths(&self, evidence: &Evidence) -> Fit {
+        let blocks = self.blocks(evidence);
+        let mut sum = 0;
+        // A fault within a group is not explained by it.
+        for (&[one, other], block) in blocks.iter().filter(|(it, _)| it[0] != it[1]) {
+            let affected = pairs(block.ends[0].len(), block.ends[1].len());
+            let spanned = pairs(self.groups[one].reached, self.groups[other].reached);
+            sum += 100 * block.paths.len() as u64 * affected / spanned.max(1);
+        }
+        (sum / evidence.paths.len().max(1) as u64, blocks.len())
+    }
+
+    /// The same for the pairs of a member that is reached and one that is not.
+    fn fit_to_missing(&self) -> Fit {
         let mut affected = 0;
         let mut spanned = 0;
         let mut statements = 0;
-        for ([one, other], block) in self.blocks(evidence) {
-            // A fault within a group is not explained by it.
-            if one != other {
-                affected += pairs(block.ends[0].len(), block.ends[1].len());
-            }
-            spanned += pairs(self.groups[one].reached, self.groups[other].reached);
-            statements += 1;
-        }
         let reached = self.groups.iter().map(|group| group.reached).sum();
         // A group that is mostly lost does not explain why some of its members are reached. Otherwise every
         // grouping would fit the view of a small minority.
@@ -207,14 +228,40 @@ impl Grouping {
     }
 }
 
-fn best(candidates: Vec<Grouping>, evidence: &Evidence) -> Option<Grouping> {
-    let fits: Vec<_> = candidates.iter().map(|it| it.fit(evidence)).collect();
+/// How well a grouping fits, in percent, and the number of statements that it takes.
+type Fit = (u64, usize);
+
+const fn pairs(one: usize, other: usize) -> u64 {
+    one as u64 * other as u64
+}
+
+fn best(candidates: Vec<Grouping>, fit: impl Fn(&Grouping) -> Fit) -> Option<Grouping> {
+    let fits: Vec<_> = candidates.iter().map(fit).collect();
     let best_fit = fits.iter().map(|(fit, _)| *fit).max()?;
     let needed = MIN_FIT.max(best_fit.saturating_sub(FIT_TOLERANCE));
     let fitting = fits.into_iter().zip(candidates);
     fitting
         .filter(|((fit, _), _)| *fit >= needed)
         .min_by_key(|((fit, statements), _)| (*statements, Reverse(*fit)))
+        .map(|(_, grouping)| grouping)
+}
+
+/// Returns the grouping that saves the most names when groups stand for those `members` that fill them. If none saves
+/// any, it returns one by location.
+fn most_filled(candidates: Vec<Grouping>, peers: &[Peer], members: &[usize]) -> Option<Grouping> {
+    let saved = |grouping: &Grouping| {
+        let mut counts = vec![0; grouping.groups.len()];
+        for &member in members.iter().filter(|&&it| peers[it].ip.is_some()) {
+            counts[grouping.group_of[member]] += 1;
+        }
+        let groups = grouping.groups.iter().zip(counts);
+        let filled = groups.filter(|(group, count)| 4 * count > 3 * group.members.len());
+        filled.map(|(_, count)| count - 1).sum::<usize>()
+    };
+    let scored = candidates.into_iter().map(|it| (saved(&it), it));
+    scored
+        .filter(|(saved, it)| *saved > 0 || is_location(&it.key))
+        .min_by_key(|(saved, _)| Reverse(*saved))
         .map(|(_, grouping)| grouping)
 }
 

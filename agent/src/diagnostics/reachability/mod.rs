@@ -5,29 +5,40 @@
 //! - `report`, `reporter`: what one member knows, and how it answers the query
 //! - `tcp`: which peers accept no connection. The node itself notices only the loss of datagrams.
 //! - `survey`, `evidence`: the query, and all that it has returned
+//! - `symptoms`, `culprits`: what a member measures about itself, and which members are lossy, slow or stalling
+//! - `keys`: members with other gossip keys
 //! - `grouping`: the tag or subnet that explains the evidence
-//! - `sentences`, `matrix`: the result
+//! - `sentences`, `causes`, `matrix`, `troubles`: the result
 
+mod causes;
+mod culprits;
 mod evidence;
+#[cfg(test)]
+mod fault_tests;
 mod grouping;
+mod keys;
 mod matrix;
 mod report;
 mod reporter;
 mod sentences;
 mod survey;
+mod symptoms;
 mod tcp;
 #[cfg(test)]
 mod tests;
+mod troubles;
 
 use jiff::Timestamp;
 use serf_core::Member;
 
 use crate::rpc::protocol::ReachabilityResponse;
+pub(crate) use culprits::{Cause, Culprits, MAX_PUBLISHERS};
 use evidence::Evidence;
-pub(crate) use evidence::LocalView;
+pub(crate) use evidence::{LASTING, LocalView};
 use grouping::Grouping;
 pub(crate) use reporter::{QUERY_NAME, Reporter};
 pub(crate) use survey::{Effort, survey};
+pub(crate) use symptoms::{Meter, Pace, Reading, Symptoms};
 
 /// The first release that answers the query, and expects connections without a message.
 const REPORTS_SINCE: [u32; 3] = [0, 1, 5];
@@ -48,6 +59,7 @@ fn explain(evidence: &Evidence, now: Timestamp) -> ReachabilityResponse {
         },
         problems,
         notes: sentences::notes(evidence),
+        troubles: troubles::list(evidence),
         groups: matrix::rows(evidence, &grouping),
         grouped_by: grouping.key,
         time: now.as_millisecond(),

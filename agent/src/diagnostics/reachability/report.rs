@@ -5,9 +5,18 @@ use serde::{Deserialize, Serialize};
 /// The paths in one report. A member that knows more sends a random sample.
 pub(super) const MAX_PATHS: usize = 32;
 
+/// The peers with other keys in one report.
+pub(super) const MAX_OTHER_KEYS: usize = 4;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Report {
     pub(super) paths: Vec<BrokenPath>,
+    /// The fingerprints of its gossip keys, the primary one first.
+    #[serde(rename = "k", default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) keys: Vec<u16>,
+    /// Some of the peers that it cannot decrypt, or that lack its primary key.
+    #[serde(rename = "o", default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) other_keys: Vec<String>,
 }
 
 /// A peer that the member does not reach directly over UDP, TCP or both. The keys are short, because a
@@ -45,6 +54,7 @@ impl Report {
     pub(super) fn decode(payload: &[u8]) -> Option<Self> {
         let mut report: Self = serde_json::from_slice(payload).ok()?;
         report.paths.truncate(MAX_PATHS);
+        report.other_keys.truncate(MAX_OTHER_KEYS);
         Some(report)
     }
 }

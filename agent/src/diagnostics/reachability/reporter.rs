@@ -6,16 +6,16 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use serf_core::{Member, Name, PeerPath, Query, Status};
+use serf_core::{Event, Member, MemberEventKind, Name, PeerPath, Query, Status};
 use serf_tokio::{Handle, Stopped};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::is_recent_release;
-use super::report::{BrokenPath, MAX_PATHS, Report, Udp};
+use super::report::{BrokenPath, MAX_OTHER_KEYS, MAX_PATHS, Report, Udp};
 use super::tcp::TcpPaths;
+use super::{is_recent_release, keys};
 use crate::system::sync::lock;
 
 pub(crate) const QUERY_NAME: &str = "serf:paths";
@@ -23,12 +23,13 @@ pub(crate) const QUERY_NAME: &str = "serf:paths";
 /// The payload of a query that asks members to dial some peers before they respond.
 pub(super) const TEST_FIRST: &[u8] = b"test";
 
-/// A peer is failing if this many connections in a row do not open in time.
-const ATTEMPTS: u32 = 2;
+/// A peer is failing if none of these connections opens in time: first one, and then several at once, so that
+/// packet loss does not pass for a firewall.
+const ATTEMPTS: [usize; 2] = [1, 5];
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The longest time that a round of connections takes.
-pub(super) const ROUND_TIME: Duration = DIAL_TIMEOUT.saturating_mul(ATTEMPTS);
+pub(super) const ROUND_TIME: Duration = DIAL_TIMEOUT.saturating_mul(ATTEMPTS.len() as u32);
 
 /// The pause between rounds while there is a sign of a fault.
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
@@ -46,10 +47,15 @@ const MAX_SPREAD_MILLIS: u64 = 2000;
 /// The queries that may wait for a response.
 const MAX_RESPONDERS: usize = 64;
 
+/// How long traffic that could not be decrypted is remembered. The node reports one source every 30 s.
+const UNDECRYPTABLE_MEMORY: Duration = Duration::from_secs(100);
+
 #[derive(Debug)]
 pub(crate) struct Reporter {
     node: Handle,
     tcp: Mutex<TcpPaths>,
+    /// When each member last sent something that could not be decrypted.
+    undecryptable: Mutex<BTreeMap<Name, Instant>>,
     /// Held during a round of connections.
     dialling: tokio::sync::Mutex<()>,
     responders: Semaphore,
@@ -60,6 +66,7 @@ impl Reporter {
         Arc::new(Self {
             node,
             tcp: Mutex::new(TcpPaths::new(Instant::now())),
+            undecryptable: Mutex::default(),
             dialling: tokio::sync::Mutex::default(),
             responders: Semaphore::new(MAX_RESPONDERS),
         })
@@ -82,6 +89,43 @@ impl Reporter {
         let failing = lock(&self.tcp).failing(Instant::now()).into_iter();
         let lasting = failing.filter(|(_, age)| *age >= LASTING);
         lasting.map(|(name, _)| name).collect()
+    }
+
+    /// Records an event that says which members have other keys.
+    pub(crate) fn note(self: &Arc<Self>, event: &Event) {
+        match event {
+            Event::Undecryptable { from, .. } => {
+                tokio::spawn(Arc::clone(self).note_undecryptable(*from));
+            }
+            Event::Member(change) if change.kind != MemberEventKind::Failed => {
+                lock(&self.undecryptable).remove(change.member.name());
+            }
+            Event::KeyringChanged => lock(&self.undecryptable).clear(),
+            _ => {}
+        }
+    }
+
+    async fn note_undecryptable(self: Arc<Self>, from: SocketAddr) -> Result<(), Stopped> {
+        let mut members = self.node.members().await?;
+        members.retain(|it| it.addr().ip() == from.ip().to_canonical());
+        // A connection comes from another port than that of its member.
+        if members.len() > 1 {
+            members.retain(|it| it.addr().port() == from.port());
+        }
+        // Another program on the host of a member that is well says nothing about that member.
+        members.retain(|it| it.addr().port() == from.port() || it.status() == Status::Failed);
+        members.retain(|it| matches!(it.status(), Status::Alive | Status::Failed));
+        if let [member] = members.as_slice() {
+            lock(&self.undecryptable).insert(member.name().clone(), Instant::now());
+        }
+        Ok(())
+    }
+
+    /// Returns the members whose traffic this one has recently been unable to decrypt.
+    pub(crate) fn undecryptable_peers(&self) -> Vec<Name> {
+        let mut peers = lock(&self.undecryptable);
+        peers.retain(|_, time| time.elapsed() < UNDECRYPTABLE_MEMORY);
+        peers.keys().cloned().collect()
     }
 
     /// Responds to the query in the background.
@@ -142,7 +186,16 @@ impl Reporter {
             _ => 1,
         });
         paths.truncate(MAX_PATHS);
-        Ok(Report { paths })
+        let keyring = self.node.keyring().await?;
+        let mut other_keys = self.undecryptable_peers();
+        other_keys.extend(self.node.stats().await?.members_without_primary_key);
+        fastrand::shuffle(&mut other_keys);
+        other_keys.truncate(MAX_OTHER_KEYS);
+        Ok(Report {
+            paths,
+            keys: keyring.as_ref().map(keys::fingerprints).unwrap_or_default(),
+            other_keys: other_keys.iter().map(Name::to_string).collect(),
+        })
     }
 
     async fn dial_peers(&self, is_thorough: bool) -> Result<(), Stopped> {
@@ -194,11 +247,15 @@ fn broken_path(peer: &Name, udp: Udp<String>, age: Duration) -> BrokenPath {
 
 /// Returns whether a connection opens, or `None` for a local error, such as a lack of file descriptors.
 async fn accepts(addr: SocketAddr) -> Option<bool> {
-    for _ in 0..ATTEMPTS {
-        match timeout(DIAL_TIMEOUT, TcpStream::connect(addr)).await {
-            Ok(Ok(_)) => return Some(true),
-            Ok(Err(error)) if !is_caused_by_the_path(error.kind()) => return None,
-            Ok(Err(_)) | Err(_) => {}
+    for count in ATTEMPTS {
+        let dial = |_| timeout(DIAL_TIMEOUT, TcpStream::connect(addr));
+        let mut dials = JoinSet::from_iter((0..count).map(dial));
+        while let Some(dialled) = dials.join_next().await {
+            match dialled.ok()? {
+                Ok(Ok(_)) => return Some(true),
+                Ok(Err(error)) if !is_caused_by_the_path(error.kind()) => return None,
+                Ok(Err(_)) | Err(_) => {}
+            }
         }
     }
     Some(false)

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::causes;
 use super::evidence::{Contact, Evidence, Path, Peer};
 use super::grouping::{Block, Grouping, MAX_NAMED, enumerate, names};
 use super::report::Udp;
@@ -20,13 +21,16 @@ pub(super) fn problems(evidence: &Evidence, grouping: &Grouping, now: Timestamp)
         grouping,
         now,
     };
-    let mut problems = Vec::new();
+    let mut problems = evidence.local.causes.clone();
+    problems.extend(causes::keys(evidence));
     if evidence.is_minority() {
         problems.push(writer.minority());
         problems.extend(writer.broken_paths());
+        problems.extend(causes::culprits(evidence));
     } else {
         problems.extend(writer.silent());
         problems.extend(writer.broken_paths());
+        problems.extend(causes::culprits(evidence));
         // Members that failed long ago must not hide a partition.
         problems.extend(writer.failed());
     }
@@ -51,15 +55,27 @@ pub(super) fn all_clear(evidence: &Evidence) -> String {
 
 /// Returns what the evidence does not cover.
 pub(super) fn notes(evidence: &Evidence) -> Vec<String> {
-    let without_report = evidence.select(|peer| peer.contact == Contact::NoReport);
-    match &evidence.not_asked {
-        Some(reason) => vec![format!("The other members were not asked: {reason}.")],
-        None if without_report.is_empty() => Vec::new(),
-        None => vec![format!(
-            "No report came from {}. Only agents of version 0.1.5 or later send one.",
-            names(&evidence.peers, &without_report)
-        )],
+    if let Some(reason) = &evidence.not_asked {
+        return vec![format!("The other members were not asked: {reason}.")];
     }
+    let without_report = evidence.unexplained(Contact::NoReport).into_iter();
+    let (recent, old): (Vec<_>, Vec<_>) =
+        without_report.partition(|&it| evidence.peers[it].can_report);
+    let reasons = [
+        (old, "Only agents of version 0.1.5 or later send one."),
+        (
+            recent,
+            "The query arrived, so this agent cannot tell whether the report was late or lost, or the member is an embedded node, which sends none.",
+        ),
+    ];
+    let present = reasons.iter().filter(|(members, _)| !members.is_empty());
+    let note = |(members, reason): &(Vec<usize>, &str)| {
+        format!(
+            "No report came from {}. {reason}",
+            names(&evidence.peers, members)
+        )
+    };
+    present.map(note).collect()
 }
 
 struct Writer<'a> {
@@ -76,22 +92,22 @@ impl Writer<'_> {
             "This agent reaches only {} of {all} members, and has lost {}{}. It cannot tell whether they have \
              failed or it is cut off from them.",
             all - missing.len(),
-            self.describe(&missing),
+            self.describe_missing(&missing),
             self.lost_since(&missing),
         )
     }
 
     fn silent(&self) -> Option<String> {
-        let silent = self.evidence.select(|peer| peer.contact == Contact::Silent);
-        let subject = self.describe(&silent);
+        let silent = self.evidence.unexplained(Contact::Silent);
+        let subject = self.describe_missing(&silent);
         (!silent.is_empty())
             .then(|| format!("{subject} did not answer, despite being listed as alive."))
     }
 
     fn failed(&self) -> Option<String> {
-        let failed = self.evidence.select(|peer| peer.contact == Contact::Failed);
+        let failed = self.evidence.unexplained(Contact::Failed);
         let all = self.evidence.peers.len();
-        let subject = self.describe(&failed);
+        let subject = self.describe_missing(&failed);
         let since = self.lost_since(&failed);
         match failed.len() {
             0 => None,
@@ -140,6 +156,7 @@ impl Writer<'_> {
                 groups[0] != groups[1]
                     && groups.contains(&group)
                     && protocols(&block.paths) == lacking
+                    && self.side(group, *groups, block) == self.side(group, [*one, *other], largest)
             };
             let weight = |group: usize| {
                 let mut reporters = largest.paths.iter().map(|path| path.from);
@@ -152,8 +169,10 @@ impl Writer<'_> {
             } else {
                 *one
             };
+            let chosen = Vec::from_iter(blocks.iter().map(|block| belongs(subject, block)));
+            let mut chosen = chosen.into_iter();
             let mut merged = Block::default();
-            for (groups, block) in blocks.extract_if(.., |block| belongs(subject, block)) {
+            for (groups, block) in blocks.extract_if(.., |_| chosen.next() == Some(true)) {
                 let near = usize::from(groups[1] == subject);
                 merged.ends[0].extend(&block.ends[near]);
                 merged.ends[1].extend(&block.ends[1 - near]);
@@ -168,6 +187,18 @@ impl Writer<'_> {
             ));
         }
         sentences
+    }
+
+    /// Returns the members of a group that a block involves, or `None` if those are most of it. A fault of one
+    /// member must not become a part of what is said about its group.
+    fn side<'b>(
+        &self,
+        group: usize,
+        groups: [usize; 2],
+        block: &'b Block,
+    ) -> Option<&'b BTreeSet<usize>> {
+        let members = &block.ends[usize::from(groups[1] == group)];
+        (2 * members.len() <= self.grouping.groups[group].reached).then_some(members)
     }
 
     fn between(&self, block: &Block) -> String {
@@ -266,50 +297,65 @@ impl Writer<'_> {
         }
     }
 
-    /// Describes members by their groups as far as they fill them, and otherwise by name or number.
     fn describe(&self, members: &[usize]) -> String {
-        let peers = &self.evidence.peers;
-        if self.grouping.key.is_empty() || members.len() == 1 {
-            return names(peers, members);
-        }
-        let mut by_group: BTreeMap<usize, Vec<&Peer>> = BTreeMap::new();
-        for &member in members {
-            let group = self.grouping.group_of[member];
-            by_group.entry(group).or_default().push(&peers[member]);
-        }
-        let mut parts = Vec::new();
-        let mut named = Vec::new();
-        for (group, included) in by_group {
-            let group = &self.grouping.groups[group];
-            // Members that have failed do not keep the others from standing for their group.
-            let whole = if included.iter().all(|peer| peer.is_reached()) {
-                group.reached
-            } else {
-                group.members.len()
-            };
-            if included.len() == whole {
-                parts.push(group.label.clone());
-            } else if included.len() > MAX_NAMED {
-                parts.push(format!(
-                    "{} of the {whole} in {}",
-                    included.len(),
-                    group.label
-                ));
-            } else {
-                named.extend(
-                    included
-                        .iter()
-                        .map(|peer| crate::text::line(&peer.name).into()),
-                );
+        describe(self.evidence, self.grouping, members)
+    }
+
+    /// Describes members that are missing. Their groups need not be those of the broken paths.
+    fn describe_missing(&self, members: &[usize]) -> String {
+        match self.evidence.paths.is_empty() {
+            true => self.describe(members),
+            false => {
+                let grouping = Grouping::covering(self.evidence, members);
+                describe(self.evidence, &grouping, members)
             }
         }
-        parts.append(&mut named);
-        if parts.len() > MAX_NAMED + 1 {
-            parts.truncate(MAX_NAMED);
-            return format!("{} members, including {}", members.len(), enumerate(parts));
-        }
-        enumerate(parts)
     }
+}
+
+/// Describes members by their groups as far as they fill them, and otherwise by name or number.
+pub(super) fn describe(evidence: &Evidence, grouping: &Grouping, members: &[usize]) -> String {
+    let peers = &evidence.peers;
+    if grouping.key.is_empty() || members.len() == 1 {
+        return names(peers, members);
+    }
+    let mut by_group: BTreeMap<usize, Vec<&Peer>> = BTreeMap::new();
+    for &member in members {
+        let group = grouping.group_of[member];
+        by_group.entry(group).or_default().push(&peers[member]);
+    }
+    let mut parts = Vec::new();
+    let mut named = Vec::new();
+    for (group, included) in by_group {
+        let group = &grouping.groups[group];
+        // Members that have failed do not keep the others from standing for their group.
+        let whole = if included.iter().all(|peer| peer.is_reached()) {
+            group.reached
+        } else {
+            group.members.len()
+        };
+        if included.len() == whole {
+            parts.push(group.label.clone());
+        } else if included.len() > MAX_NAMED {
+            parts.push(format!(
+                "{} of the {whole} in {}",
+                included.len(),
+                group.label
+            ));
+        } else {
+            named.extend(
+                included
+                    .iter()
+                    .map(|peer| crate::text::line(&peer.name).into()),
+            );
+        }
+    }
+    parts.append(&mut named);
+    if parts.len() > MAX_NAMED + 1 {
+        parts.truncate(MAX_NAMED);
+        return format!("{} members, including {}", members.len(), enumerate(parts));
+    }
+    enumerate(parts)
 }
 
 fn distinct_pairs(paths: &[Path]) -> usize {

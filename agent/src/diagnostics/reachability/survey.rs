@@ -119,6 +119,7 @@ fn peers(members: &[Member], answers: &Answers, local: &LocalView) -> Vec<Peer> 
             ip: Some(member.addr().ip()),
             tags: member.tags(),
             contact,
+            can_report: is_recent_release(member),
         });
     }
     peers.extend(reaped.into_iter().map(|name| Peer {
@@ -126,6 +127,7 @@ fn peers(members: &[Member], answers: &Answers, local: &LocalView) -> Vec<Peer> 
         ip: None,
         tags: Tags::new(),
         contact: Contact::Failed,
+        can_report: false,
     }));
     peers
 }

@@ -10,12 +10,12 @@ use super::evidence::{Contact, Evidence, LocalView, Peer};
 use super::report::{BrokenPath, Report, Udp};
 use crate::rpc::protocol::ReachabilityResponse;
 
-fn name(member: usize) -> Name {
+pub(super) fn name(member: usize) -> Name {
     Name::new(&format!("n{member:03}")).unwrap()
 }
 
 /// Members in equal zones. Their roles and addresses cut across those.
-fn cluster(size: usize, zones: usize) -> Vec<Peer> {
+pub(super) fn cluster(size: usize, zones: usize) -> Vec<Peer> {
     let peer = |member: usize| {
         let zone = format!("z{}", member * zones / size);
         let role = ["web", "db"][member % 2];
@@ -24,6 +24,7 @@ fn cluster(size: usize, zones: usize) -> Vec<Peer> {
             ip: Some(Ipv4Addr::new(10, 0, (member % 7) as u8, (member / 7) as u8).into()),
             tags: tags::of([("zone", zone.as_str()), ("role", role)]),
             contact: Contact::Reported,
+            can_report: true,
         }
     };
     (0..size).map(peer).collect()
@@ -57,6 +58,7 @@ fn explain(
         });
         let report = Report {
             paths: paths.collect(),
+            ..Report::default()
         };
         reports.insert(name(from), Report::decode(&report.encode()).unwrap());
     }
@@ -92,6 +94,26 @@ fn the_tag_that_explains_a_partition_names_its_sides_and_its_relays() {
             "zone=z2: ok ok ok"
         ]
     );
+}
+
+#[test]
+fn an_unrelated_crash_or_broken_path_does_not_hide_the_zones() {
+    let mut peers = cluster(12, 3);
+    peers[11].contact = Contact::Failed;
+    let response = explain(peers, |low, high| {
+        let is_cut = (low < 4 && (4..8).contains(&high)) || (low, high) == (0, 10);
+        is_cut.then_some((Udp::Via(9), false))
+    });
+    let starts = [
+        "zone=z0 cannot reach zone=z1 over UDP since 10:42 UTC;",
+        "n000 cannot reach n010 ",
+        "n011 has been down",
+    ];
+    assert_eq!(response.problems.len(), starts.len(), "{response:?}");
+    for (problem, start) in response.problems.iter().zip(starts) {
+        assert!(problem.starts_with(start), "{response:?}");
+    }
+    assert_eq!(response.grouped_by, "zone");
 }
 
 #[test]
@@ -151,7 +173,13 @@ fn a_relay_beyond_a_stream_is_not_named_as_the_way_around() {
         lacks_tcp: false,
         seconds: 0,
     }));
-    let reports = BTreeMap::from([(name(0), Report { paths })]);
+    let reports = BTreeMap::from([(
+        name(0),
+        Report {
+            paths,
+            ..Report::default()
+        },
+    )]);
     let evidence = Evidence::new(cluster(3, 1), &reports, LocalView::default());
     let summary = super::explain(&evidence, jiff::Timestamp::UNIX_EPOCH).summary;
     assert!(summary.ends_with("traffic goes over TCP."), "{summary}");
@@ -236,9 +264,12 @@ fn a_result_without_problems_says_whose_paths_it_does_not_cover() {
     assert_eq!(matrix(&healthy), ["zone=z0: ok ok", "zone=z1: ok ok"]);
 
     peers[5].contact = Contact::NoReport;
-    let mixed = explain(peers, |_, _| None);
+    let mixed = explain(peers.clone(), |_, _| None);
     assert!(mixed.summary.contains("only 5 of them"), "{mixed:?}");
     assert!(mixed.notes[0].starts_with("No report came from n005."));
+    assert!(!mixed.notes[0].contains("version"), "{mixed:?}");
+    peers[5].can_report = false;
+    assert!(explain(peers, |_, _| None).notes[0].contains("version 0.1.5"));
 }
 
 #[test]

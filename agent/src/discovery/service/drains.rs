@@ -105,6 +105,11 @@ impl Drains {
         self.0.contains_key(WHOLE_HOST)
     }
 
+    /// Returns the reason of the drain with this id.
+    pub(super) fn reason(&self, id: &str) -> Option<&str> {
+        self.0.get(id).map(|drain| drain.reason.as_str())
+    }
+
     /// Returns the instance, out of service if it is drained.
     pub(super) fn apply(&self, instance: Instance) -> Instance {
         match self.0.get(&instance.id).or(self.0.get(WHOLE_HOST)) {

@@ -32,6 +32,8 @@ pub(super) struct Health {
     pub(super) since: Instant,
     /// When it had its last result or, without one, when it was created.
     pub(super) updated: Instant,
+    /// When its last result was obtained, if that was a success. For a probe, this is when it began.
+    pub(super) passed: Option<Instant>,
     /// Consecutive results that contradict the verdict.
     streak: u32,
     last_fall: Option<Instant>,
@@ -52,6 +54,7 @@ impl Health {
             pending: true,
             since: now,
             updated: now,
+            passed: None,
             streak: 0,
             last_fall: None,
             reason_at: now,
@@ -83,6 +86,7 @@ impl Health {
             self.reason_at = now;
         }
         self.updated = now;
+        self.passed = failure.is_none().then_some(now);
         self.damped = self.failure.is_none() && now - self.since < self.hold;
     }
 

@@ -1,5 +1,7 @@
 //! All instances of this agent, the tasks that check them, and the services file.
 
+mod proof;
+
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -36,6 +38,8 @@ pub(crate) struct Services {
     drains: Mutex<Drains>,
     changes: watch::Sender<()>,
     heartbeats: Heartbeats,
+    /// A probe that began before this time is repeated at once.
+    recheck: Mutex<Option<Instant>>,
     file: Option<PathBuf>,
     /// The content of the file. Locked while it is written.
     saved: tokio::sync::Mutex<Tags>,
@@ -223,13 +227,15 @@ impl Services {
     ) -> Option<()> {
         let check = &service.checks[index];
         loop {
+            let began = Instant::now();
             let due = match &check.kind {
                 Kind::Probe(probe) => {
-                    let began = Instant::now();
                     let failure = probe.run(check.timeout).await.err();
                     self.update(&service, index, |it| {
                         it.probes.record(began.elapsed(), failure.is_some());
-                        it.record(index, failure.as_deref())
+                        let is_changed = it.record(index, failure.as_deref());
+                        it.health[index].passed = failure.is_none().then_some(began);
+                        is_changed
                     })?
                 }
                 Kind::Resolve(hostname) => {
@@ -244,7 +250,7 @@ impl Services {
             };
             while let Ok(heartbeat) = timeout_at(due, heartbeats.changed()).await {
                 heartbeat.ok()?;
-                if matches!(check.kind, Kind::Ttl(_)) {
+                if matches!(check.kind, Kind::Ttl(_)) || *lock(&self.recheck) >= Some(began) {
                     break;
                 }
             }

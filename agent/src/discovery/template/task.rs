@@ -42,6 +42,8 @@ pub(crate) struct Template {
     /// Runs after the file has changed.
     pub(crate) command: Option<String>,
     pub(crate) wait: Wait,
+    /// Each update is delayed by a random time of up to this, so that hosts do not all reload at once.
+    pub(crate) splay: Duration,
     pub(crate) perms: Option<u32>,
     pub(crate) in_place: bool,
 }
@@ -134,6 +136,11 @@ impl Task {
         let installed = last.clone().filter(|_| backoff.is_none());
         let Wait { quiet, most } = self.template.wait;
         let mut due = backoff.map(|it| Instant::now() + it);
+        // The file waits too: a program may watch it, or another template may have it reloaded.
+        let splay = match backoff.is_none() && self.template.destination.exists() {
+            true => self.template.splay.mul_f64(fastrand::f64()),
+            false => Duration::ZERO,
+        };
         let mut first_change = None;
         let mut rested = Instant::now();
         loop {
@@ -161,7 +168,8 @@ impl Task {
             rested = began + began.elapsed() * 5;
             if rendered.as_ref().ok() != last.as_ref() {
                 last = rendered.as_ref().ok().cloned();
-                due = Some((began + quiet).min(*first_change.get_or_insert(began) + most));
+                let first_change = *first_change.get_or_insert(began);
+                due = Some((began + quiet).min(first_change + most) + splay);
             }
             // Unchanged text is also compared with the file, which may have been edited or removed.
             if *due.get_or_insert(began + quiet) <= Instant::now() {

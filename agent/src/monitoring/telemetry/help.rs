@@ -63,6 +63,10 @@ pub(super) fn help(name: &str) -> &'static str {
         "members_left" => "Members that left.",
         "members_lossy" => "Members that keep missing probes without failing.",
         "member_lossy" => "1 for each member that keeps missing probes without failing.",
+        "members_slow" => "Members whose round trips are slow, or whose process keeps stalling.",
+        "member_slow" => {
+            "1 for each member whose round trips are slow, or whose process keeps stalling."
+        }
         "queue_age_seconds" => "Age of the oldest queued broadcast, by queue.",
         "queue_depth" => "Queued broadcasts, by queue.",
         "queue_displaced" => "Broadcasts evicted from a full queue, by queue.",

@@ -287,6 +287,13 @@ pub(crate) fn of_lossy(members: &[serf_core::Name]) -> impl Iterator<Item = Read
     each.chain([gauge("members_lossy", None, members.len())])
 }
 
+/// Returns a gauge for each member that is slow or stalls, and their number.
+pub(crate) fn of_slow(members: &[serf_core::Name]) -> impl Iterator<Item = Reading> {
+    let each = members.iter();
+    let each = each.map(|name| gauge("member_slow", Some(("member", name)), true));
+    each.chain([gauge("members_slow", None, members.len())])
+}
+
 fn add_one(value: &mut Value) {
     if let Value::Counter(count) = value {
         *count += 1;

@@ -64,16 +64,21 @@ const WARNINGS: &[&str] = &[
     "handler-failed",
     "handler-loss",
     "key-rotation",
+    "lossy-members",
+    "lossy-network",
     "missed-rotation",
     "no-signers",
     "no-tcp",
     "old-key",
     "partial-partition",
+    "rollout-drain",
+    "slow-members",
     "snapshot",
     "store",
     "template",
     "unreachable-backends",
     "unstable-members",
+    "wrong-key",
 ];
 
 /// Each of `messages` begins with its code and a colon.

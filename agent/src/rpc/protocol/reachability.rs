@@ -35,6 +35,20 @@ records! {
         "Groups" => groups: Vec<ReachabilityGroup>,
         /// When the members had answered, in milliseconds since 1970.
         "Time" => time: i64,
+        /// Up to 100 members that have a problem of their own.
+        "Troubles" => troubles: Vec<MemberTrouble>,
+    }
+
+    /// A member with a problem.
+    #[derive(serde::Serialize)]
+    #[non_exhaustive]
+    pub struct MemberTrouble {
+        /// Its name.
+        "Member" => member: String,
+        /// `wrong-key`, `stalling`, `slow`, `lossy`, `unstable`, `silent` or `broken-paths`.
+        "Cause" => cause: String,
+        /// What shows it, as a clause.
+        "Detail" => detail: String,
     }
 
     /// A row of the reachability matrix.

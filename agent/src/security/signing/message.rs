@@ -24,7 +24,7 @@ pub(crate) struct Message<'a> {
     pub(crate) payload: &'a [u8],
 }
 
-/// The signed fields that only events or only queries have.
+/// The signed fields that differ between the kinds of message.
 #[derive(Debug, Clone)]
 pub(crate) enum Kind<'a> {
     Event {
@@ -33,6 +33,10 @@ pub(crate) enum Kind<'a> {
     Query {
         nodes: Vec<&'a str>,
         tags: &'a BTreeMap<String, String>,
+    },
+    /// The step of a roll-out, which runs the handlers of a user event. `scope` has its id and filters.
+    Rollout {
+        scope: &'a str,
     },
 }
 
@@ -73,7 +77,7 @@ impl Message<'_> {
     /// Returns kind and name as a handler filter writes them: `user:deploy`.
     pub(super) fn subject(&self) -> String {
         match self.kind {
-            Kind::Event { .. } => format!("user:{}", self.name),
+            Kind::Event { .. } | Kind::Rollout { .. } => format!("user:{}", self.name),
             Kind::Query { .. } => format!("query:{}", self.name),
         }
     }
@@ -96,6 +100,11 @@ impl Message<'_> {
         field(self.payload);
         match &self.kind {
             Kind::Event { coalesce } => field(&[u8::from(*coalesce)]),
+            // Its length tells this field from the first one of the other kinds.
+            Kind::Rollout { scope } => {
+                field(b"rollout");
+                field(scope.as_bytes());
+            }
             Kind::Query { nodes, tags } => {
                 field(&(nodes.len() as u64).to_be_bytes());
                 nodes.iter().for_each(|node| field(node.as_bytes()));

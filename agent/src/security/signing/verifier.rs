@@ -12,7 +12,7 @@ use serf_tokio::files::Store;
 use ssh_key::{Algorithm, HashAlg, Signature, SshSig};
 use tokio::sync::{Mutex, watch};
 
-use super::message::{HASH, Kind, Message, Stamp, Trailer, key_hint};
+use super::message::{HASH, Kind, Message, Stamp, TRAILER_LEN, Trailer, key_hint};
 use super::replay::ReplayGuard;
 use super::signers::{self, Patterns, Signer};
 
@@ -244,6 +244,26 @@ impl Verifier {
         };
         *payload = message.payload.into();
         Ok(Some(signed))
+    }
+
+    /// Verifies a message whose trailer travels beside its payload, and uses up its signature.
+    pub(crate) async fn verify_detached(
+        &self,
+        message: &Message<'_>,
+        trailer: &str,
+    ) -> Result<Option<Signed>, Refusal> {
+        // A payload that ends in a trailer must not pass for the signed one.
+        if trailer.len() != TRAILER_LEN {
+            let unsigned = |policy: Arc<Policy>| policy.check_again(message, None);
+            return self.policy().map_or(Ok(()), unsigned).map(|()| None);
+        }
+        let payload = [message.payload, trailer.as_bytes()].concat();
+        let mut whole = Message {
+            payload: &payload,
+            ..message.clone()
+        };
+        let checked = self.check(&mut whole, false).await?;
+        Ok(checked.map(|(signed, _)| signed))
     }
 
     /// Strips and verifies a signature, and returns its signer and stamp.

@@ -95,6 +95,12 @@ impl Access {
         !self.token.is_empty() && shown.is_some_and(|it| same(it, self.token.as_bytes()))
     }
 
+    /// Returns whether a request shows a token that is not the agent's. A proxy's own credentials are none.
+    pub(super) fn is_wrong_token(&self, headers: &HeaderMap) -> bool {
+        let scheme = text(headers, &AUTHORIZATION).and_then(|it| it.split(' ').next());
+        scheme.is_some_and(|it| it.eq_ignore_ascii_case("Bearer")) && !self.knows_token(headers)
+    }
+
     fn is_own(&self, name: &str) -> bool {
         name.parse::<IpAddr>().is_ok()
             || matches_name("localhost", name)

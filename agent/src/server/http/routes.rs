@@ -100,6 +100,9 @@ async fn route(
     }
     let access = &server.access;
     let headers = request.headers();
+    if access.is_wrong_token(headers) {
+        client.shows_wrong_token();
+    }
     let mut admitted = access.admit(headers, path == "/");
     if changes {
         admitted = admitted.and_then(|()| access.admit_change(headers));
@@ -126,8 +129,10 @@ async fn route(
         "/v1/bans" => read::bans(&backend.bans).await,
         "/v1/changes" => return follow::changes(&server.feed, &limits.followers, method),
         "/v1/states/changes" => return watch::states(node, &limits.followers, method, query).await,
-        "/v1/query" => return send::query(node, &limits.queries, request).await,
-        "/v1/event" => send::event(&backend.sender, request).await.map(done)?,
+        "/v1/query" => return send::query(backend, client, &limits.queries, request).await,
+        "/v1/event" => send::event(&backend.sender, client, request)
+            .await
+            .map(done)?,
         "/v1/state" => {
             send::state(node, client, request).await?;
             match crate::system::store::save_state(node).await {

@@ -1,14 +1,17 @@
 //! Routes that send events and queries, and set key-value state. All need the token.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use http_body_util::{BodyExt as _, Limited};
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 use serde_json::{Value, json};
+use serf_core::Name;
 use serf_tokio::{Answer as Reported, Answers, Handle};
 use tokio::time::timeout;
 
+use super::Backend;
 use super::answer::{Answer, Refusal, WAITING, deliver, stream, written};
 use super::limits::{READ_TIMEOUT, Streams};
 use super::params::Params;
@@ -28,7 +31,11 @@ const MAX_BODY: usize = 16 << 10;
 const MAX_VALUE: usize = 1 << 20;
 
 /// Sends a user event to all members. Its payload is the body.
-pub(super) async fn event(sender: &EventSender, request: Request<Incoming>) -> Result<(), String> {
+pub(super) async fn event(
+    sender: &EventSender,
+    client: &Client,
+    request: Request<Incoming>,
+) -> Result<(), String> {
     let params = params(&request, &["name", "coalesce"])?;
     let name = params.needed("name")?;
     let coalesce = match params.last("coalesce") {
@@ -41,6 +48,7 @@ pub(super) async fn event(sender: &EventSender, request: Request<Incoming>) -> R
         }
     };
     let payload = body(request).await?;
+    client.asks_to_send([name]);
     let outcomes = sender.send(&[(name, &payload, coalesce)]).await;
     outcomes.into_iter().collect()
 }
@@ -56,7 +64,7 @@ pub(super) async fn state(
         if params.last("key").or(params.last("ttl")).is_some() {
             return Err("delete cannot be combined with key or ttl".to_owned());
         }
-        client.asks_to_write(params.scope()?, "delete", key);
+        client.asks_to_write(params.scope()?, "delete", [key]);
         let delete = vec![key.to_owned()];
         return change_state(node, params.scope()?, BTreeMap::new(), delete, None).await;
     }
@@ -69,7 +77,7 @@ pub(super) async fn state(
     let value = body_of(request, MAX_VALUE).await?;
     let value = String::from_utf8(value.to_vec());
     let value = value.map_err(|_| "the value is not UTF-8".to_owned())?;
-    client.asks_to_write(params.scope()?, "set", &key);
+    client.asks_to_write(params.scope()?, "set", [&key]);
     let set = BTreeMap::from([(key, value)]);
     change_state(node, params.scope()?, set, Vec::new(), ttl).await
 }
@@ -89,7 +97,8 @@ pub(super) async fn demo(demo: &Demo, query: Option<&str>) -> Result<(), String>
 
 /// Sends a query, and streams each response as a line of JSON.
 pub(super) async fn query(
-    node: &Handle,
+    backend: &Backend,
+    client: &Client,
     queries: &Streams,
     request: Request<Incoming>,
 ) -> Result<Answer, Refusal> {
@@ -111,6 +120,8 @@ pub(super) async fn query(
     let tags: BTreeMap<_, _> = params.tags().map(tag).collect();
     let nodes = params.all("node").to_vec();
     let payload = body(request).await?;
+    client.asks_to_query(&name);
+    let failures = Arc::clone(&backend.query_failures);
     let question = QueryRequest {
         name,
         filter_nodes: Some(nodes),
@@ -125,29 +136,30 @@ pub(super) async fn query(
     let work = queries.admit(async move {
         let Ok(mut answers) = begun.await else { return };
         while let Some(answer) = answers.next().await {
-            for line in lines(answer) {
+            for line in lines(answer, |member| failures.reason(answers.query(), member)) {
                 if !deliver(&mut sender, written(&line) + "\n").await {
                     return;
                 }
             }
         }
     })?;
-    drop(begin.send(ask(node, question).await?));
+    drop(begin.send(ask(&backend.node, question).await?));
     let work = Some(work);
     Ok(Answer { reply, work })
 }
 
-fn lines(answer: Reported) -> Vec<Value> {
-    let none = |from: String, why: &str| json!({ "from": from, "missing": why });
+/// `failure` returns how a member's handler has failed, if it has.
+fn lines(answer: Reported, failure: impl Fn(&Name) -> Option<String>) -> Vec<Value> {
+    let none = |from: &Name, why: &str| json!({ "from": from, "missing": failure(from).as_deref().unwrap_or(why) });
     match answer {
         Reported::Response { from, payload } => {
             let payload = String::from_utf8_lossy(&payload);
             vec![json!({ "from": from, "payload": payload })]
         }
-        Reported::Declined { from, why } => vec![none(from.to_string(), declined(why))],
+        Reported::Declined { from, why } => vec![none(&from, declined(why))],
         Reported::Silent { members } => {
             let silent = members.iter();
-            silent.map(|it| none(it.to_string(), SILENT)).collect()
+            silent.map(|it| none(it, SILENT)).collect()
         }
         _ => Vec::new(),
     }

@@ -43,20 +43,23 @@ pub(super) async fn change(
     match uri.path() {
         "/v1/service/register" => {
             params(&[])?;
+            client.asks_to_register(&body);
             return Ok(json!(announcer.register(&body).await?));
         }
-        "/v1/service/deregister" => announcer.deregister(params(&["id"])?.needed("id")?).await?,
-        "/v1/service/pass" => {
-            announcer
-                .heartbeat(params(&["id"])?.needed("id")?, None)
-                .await?
-        }
-        "/v1/service/fail" => {
+        "/v1/service/deregister" => {
             let params = params(&["id"])?;
+            let id = params.needed("id")?;
+            client.asks_to_deregister(id);
+            announcer.deregister(id).await?;
+        }
+        path @ ("/v1/service/pass" | "/v1/service/fail") => {
+            let params = params(&["id"])?;
+            let id = params.needed("id")?;
             let reason = String::from_utf8_lossy(&body);
-            announcer
-                .heartbeat(params.needed("id")?, Some(reason.trim()))
-                .await?;
+            let failure = path.ends_with("fail").then_some(reason.trim());
+            if announcer.heartbeat(id, failure).await? {
+                client.has_reported(id, failure.is_none());
+            }
         }
         _ => {
             let params = params(&["name", "id", "state", "reason", "wait"])?

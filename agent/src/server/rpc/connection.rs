@@ -3,6 +3,7 @@
 mod access;
 mod commands;
 mod events;
+mod rollouts;
 mod scenario;
 mod services;
 mod storage;
@@ -26,6 +27,7 @@ use super::Server;
 use super::pending::Pending;
 use super::subscription::Output;
 use crate::agent::Agent;
+use crate::agent::reports::audit::Client;
 use crate::rpc::codec::{Decode, Encode, Malformed};
 use crate::rpc::frame::{FrameReader, Limits};
 use crate::rpc::protocol::{self as msg, command, error};
@@ -63,6 +65,7 @@ pub(super) struct Connection {
     agent: Arc<Agent>,
     /// Who it is, for the log.
     peer: String,
+    client: Client,
     frames: FrameReader<Source>,
     /// Values that were taken from `frames` ahead of their turn.
     peeked: VecDeque<Result<Value, Malformed>>,
@@ -124,6 +127,7 @@ impl Connection {
         Self {
             server,
             agent,
+            client: Client::new("RPC", &peer),
             peer,
             frames: FrameReader::new(source, Limits::STRANGER),
             peeked: VecDeque::new(),
@@ -298,6 +302,8 @@ impl Connection {
             command::QUEUE => self.queue().await,
             command::SCENARIO => self.scenario().await,
             command::REACHABILITY => self.reachability().await,
+            command::ROLLOUT => self.rollout().await,
+            command::ROLLOUTS => self.rollouts().await,
             command::QUERY => self.query().await,
             command::RESPOND => self.respond().await,
             command::ROTATE_KEY => self.rotate_key().await,

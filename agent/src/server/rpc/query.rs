@@ -1,6 +1,7 @@
 //! Sends a client's query and streams the responses.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serf_core::{Name, QueryParams};
@@ -9,6 +10,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::subscription::Output;
+use crate::handler::failure::QueryFailures;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, error, query};
 use crate::text::refusal;
@@ -67,6 +69,7 @@ pub(crate) async fn ask(handle: &Handle, request: QueryRequest) -> Result<Answer
 pub(super) async fn pass_on(
     seq: u64,
     mut answers: Answers,
+    failures: Arc<QueryFailures>,
     output: Output,
     mut stop: oneshot::Receiver<()>,
 ) -> io::Result<()> {
@@ -90,11 +93,18 @@ pub(super) async fn pass_on(
                 payload: (!payload.is_empty()).then(|| Bytes(payload.to_vec())),
             },
             Answer::Declined { from, why } => {
-                missing.push(format!("{from}: {}", declined(why)));
+                let reason = failures.reason(answers.query(), &from);
+                missing.push(format!(
+                    "{from}: {}",
+                    reason.as_deref().unwrap_or(declined(why))
+                ));
                 continue;
             }
             Answer::Silent { members } => {
-                missing.extend(members.iter().map(|it| format!("{it}: {SILENT}")));
+                for member in members.iter() {
+                    let reason = failures.reason(answers.query(), member);
+                    missing.push(format!("{member}: {}", reason.as_deref().unwrap_or(SILENT)));
+                }
                 continue;
             }
             other => {

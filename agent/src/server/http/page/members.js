@@ -1,11 +1,16 @@
 // The member list and its counts.
 const token = document.querySelector("meta[name=token]").content;
 const rank = { suspected: 0, failed: 1, degraded: 2, leaving: 3, alive: 4, left: 5 };
-// Live members come first, so that a day of departed pods does not hide them.
-const position = { suspected: 0, degraded: 1, alive: 2, leaving: 3, failed: 4, left: 5 };
+// Members with trouble come first. Earlier failures follow the live members, so that a day of departed pods does not hide them.
+const position = { suspected: 0, troubled: 1, degraded: 2, alive: 3, leaving: 4, failed: 5, left: 6 };
+const RECENT_FAILURE = 15 * 60000;
+let troubles = new Map();  // name -> { cause, detail }
 const state = it => it.suspicion ? "suspected" : it.status;
-const degraded = it => state(it) === "alive" && it.services.some(service => service.state === "down");
+const troubled = it => it.status === "alive" ? troubles.has(it.name) || !!it.flapping
+  : it.status === "failed" && (troubles.has(it.name) || Date.now() - Date.parse(it.since) < RECENT_FAILURE);
+const degraded = it => state(it) === "alive" && (troubled(it) || it.services.some(service => service.state === "down"));
 const condition = it => degraded(it) ? "degraded" : state(it);
+const groupOf = it => position[!it.suspicion && troubled(it) ? "troubled" : condition(it)];
 const urgency = it => rank[condition(it)];
 const category = it => state(it) === "leaving" ? "left" : state(it);
 
@@ -28,7 +33,7 @@ function draw() {
   }
   for (const name of changed) if (members.has(name)) show(members.get(name));
   const groups = Object.keys(position).map(() => []);
-  for (const it of members.values()) groups[position[condition(it.data)]].push(it);
+  for (const it of members.values()) groups[groupOf(it.data)].push(it);
   const words = $("search").value.toLowerCase().split(/\s+/).filter(Boolean);
   let next = $("list").firstChild, shown = 0;
   for (const it of groups.flat()) {
@@ -43,6 +48,13 @@ function draw() {
   if (changed.size || !placed) drawServices();
   map();
   changed.clear();
+}
+
+function showTroubles(list) {
+  const before = troubles;
+  troubles = new Map(list.map(it => [it.member, it]));
+  for (const name of [...before.keys(), ...troubles.keys()]) if (before.get(name)?.cause !== troubles.get(name)?.cause) changed.add(name);
+  plan();
 }
 
 function paint(element, member) {
@@ -72,6 +84,8 @@ function show(it) {
     return chip;
   });
   const identity = make("span", "identity", name, make("small", "text", make("span", "", data.addr), " · ", make("span", "", data.version)));
+  const tags = Object.entries(data.tags).map(tag => tag.join("=")).join(" · ");
+  if (tags && (groupOf(data) < position.alive || data.status === "failed")) identity.append(make("small", "tags text", bdi(shorten(tags, 160))));
   const parts = [make("i"), identity, it.how, make("span", "offers", ...offers), it.away];
   if (token && data.name === cluster.node) parts.push(make("span", "act"));
   else if (token) {
@@ -88,9 +102,11 @@ function show(it) {
 function times(it) {
   const { data } = it;
   const since = data.since ? ago(Date.now() - Date.parse(data.since)) : "";
+  const trouble = troubles.get(data.name);
   const how = data.suspicion ? (data.suspicion.startsWith("suspected") ? "" : "suspected: ") + data.suspicion
+    : trouble && data.status === "alive" ? `${trouble.cause}: ${trouble.detail}`
     : data.status === "alive" ? (since ? `alive for ${since}` : "alive") + (data.flapping ? ", flapping" : "")
-    : data.status + (since ? ` ${since} ago` : "") + (data.preserved ? ", still listed" : "");
+    : data.status + (since ? ` ${since} ago` : "") + (data.preserved ? ", still listed" : "") + (trouble ? `: ${trouble.detail}` : "");
   if (it.how.textContent !== how) it.how.textContent = how;
   const away = data.name === cluster.node ? "local"
     : distances.has(data.name) && data.status === "alive" ? milliseconds(distances.get(data.name)) : "";

@@ -11,7 +11,8 @@ const PATH_STATES = {
 const MAX_WORDY_GROUPS = 4;
 let zonesAreCut = null;
 
-function showNetwork({ summary, problems, notes, grouped_by, groups, time }) {
+function showNetwork({ summary, problems, notes, grouped_by, groups, time, troubles }) {
+  showTroubles(troubles);
   $("broken").hidden = !problems.length;
   fill($("broken"), [make("h2", "", "What is broken"), ...problems.map(it => make("p", "", bdi(it)))]);
 

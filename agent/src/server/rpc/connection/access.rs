@@ -27,13 +27,14 @@ pub(super) fn only_reads(name: &str) -> bool {
         command::QUEUE,
         command::SCENARIO,
         command::REACHABILITY,
+        command::ROLLOUTS,
     ]
     .contains(&name)
 }
 
 impl Connection {
     pub(super) fn client(&self) -> Client {
-        Client::new("RPC", &self.peer)
+        self.client.clone()
     }
 
     pub(super) async fn auth(&mut self) -> Replied {
@@ -42,6 +43,7 @@ impl Connection {
         let read_token = &self.agent.secrets.rpc_read_auth;
         let read_only = !read_token.is_empty() && shows(read_token);
         if !read_only && !shows(&self.agent.rpc_auth) {
+            self.client.shows_wrong_token();
             return Err(refused(error::INVALID_AUTH));
         }
         self.read_only = read_only;

@@ -10,7 +10,7 @@ use crate::rpc::codec::Bytes;
 use crate::server::rpc::members::search;
 use crate::server::rpc::subscription::{monitor, stream};
 use crate::server::rpc::{keys, query, state, stats};
-use crate::text::refusal;
+use crate::text::{list, refusal};
 
 /// Subscriptions that one connection may have open.
 const MAX_SUBSCRIPTIONS: usize = 64;
@@ -54,6 +54,8 @@ impl Connection {
 
     pub(super) async fn join(&mut self) -> Replied {
         let msg::JoinRequest { existing, replay } = self.body().await?;
+        self.client
+            .asks_to(format_args!("join {}", list(&existing)));
         let (error, contacted) = match existing.len() {
             // HashiCorp's agent treats this as a success.
             0 => (String::new(), 0),
@@ -70,6 +72,7 @@ impl Connection {
     }
 
     pub(super) async fn leave(&self) -> Replied {
+        self.client.asks_to("leave the cluster");
         tracing::info!(target: "agent.ipc", "Graceful leave triggered");
         let error = self.agent.leave().await.err().map(|it| it.to_string());
         let replied = self.send(&error.unwrap_or_default()).await;
@@ -107,6 +110,13 @@ impl Connection {
 
     pub(super) async fn force_leave(&mut self) -> Replied {
         let msg::ForceLeaveRequest { node, prune } = self.body().await?;
+        let verb = if prune {
+            "remove"
+        } else {
+            "force the leave of"
+        };
+        self.client
+            .asks_to(format_args!("{verb} the member {node:?}"));
         tracing::info!(target: "agent", "Force leaving node: {node}");
         let done = self.agent.handle.force_leave(&node, prune).await;
         self.reply_result(done).await
@@ -144,12 +154,14 @@ impl Connection {
     pub(super) async fn query(&mut self) -> Replied {
         let request: msg::QueryRequest = self.body().await?;
         let seq = self.subscription_seq()?;
+        self.client.asks_to_query(&request.name);
         let answers = query::ask(&self.agent.handle, request).await;
         let answers = answers.map_err(|failure| {
             tracing::warn!(target: "agent", "failed to send query: {failure}");
             refused(failure)
         })?;
-        self.subscribe(|output, stop| query::pass_on(seq, answers, output, stop))
+        let failures = Arc::clone(&self.agent.query_failures);
+        self.subscribe(|output, stop| query::pass_on(seq, answers, failures, output, stop))
             .await
     }
 
@@ -199,7 +211,7 @@ impl Connection {
     }
 
     /// Returns the request's sequence number, if a subscription can be opened under it.
-    fn subscription_seq(&self) -> Result<u64, Failure> {
+    pub(super) fn subscription_seq(&self) -> Result<u64, Failure> {
         if self.subscriptions.contains_key(&self.header.seq) {
             return Err(refused(error::STREAM_EXISTS));
         }
@@ -213,7 +225,7 @@ impl Connection {
     }
 
     /// Confirms the request, and then runs `task` until it ends or the client stops it.
-    async fn subscribe<F>(
+    pub(super) async fn subscribe<F>(
         &mut self,
         task: impl FnOnce(Output, oneshot::Receiver<()>) -> F,
     ) -> Replied
@@ -255,6 +267,7 @@ impl Connection {
     pub(super) async fn tags(&mut self) -> Replied {
         let msg::TagsRequest { tags, delete_tags } = self.body().await?;
         let delete = delete_tags.unwrap_or_default();
+        self.client.asks_to_change_tags(tags.keys(), &delete);
         let done = self.agent.announcer.change_tags(tags, &delete).await;
         self.reply_result(done).await
     }
@@ -310,16 +323,8 @@ impl Connection {
         let nanos = nanos.map_err(|_| refused("the time to live is negative"))?;
         let ttl = (nanos > 0).then(|| Duration::from_nanos(nanos));
         let delete = request.delete.unwrap_or_default();
-        let client = self.client();
-        for (verb, key) in delete
-            .iter()
-            .map(|key| ("delete", key))
-            .chain(request.set.keys().map(|key| ("set", key)))
-        {
-            client.asks_to_write(scope, verb, key);
-            // An import can have thousands of keys, and this thread answers probes.
-            tokio::task::coop::consume_budget().await;
-        }
+        self.client.asks_to_write(scope, "delete", &delete);
+        self.client.asks_to_write(scope, "set", request.set.keys());
         let done = change_state(&self.agent.handle, scope, request.set, delete, ttl).await;
         self.reply_result(done).await
     }

@@ -32,6 +32,7 @@ impl Connection {
             );
             events.push((name, payload, coalesce));
         }
+        self.client.asks_to_send(events.iter().map(|event| event.0));
         let results = EventSender(Arc::clone(&self.agent)).send(&events).await;
         let mut replies = Vec::new();
         for ((seq, _), result) in requests.iter().zip(results) {

@@ -38,12 +38,14 @@ impl Connection {
 
     pub(super) async fn register_service(&mut self) -> Replied {
         let msg::RegisterServiceRequest { definition } = self.body().await?;
+        self.client.asks_to_register(definition.as_bytes());
         let registered = self.agent.announcer.register(definition.as_bytes()).await;
         self.reply_with("", &registered.map_err(refused)?).await
     }
 
     pub(super) async fn deregister_service(&mut self) -> Replied {
         let msg::DeregisterServiceRequest { id } = self.body().await?;
+        self.client.asks_to_deregister(&id);
         let done = self.agent.announcer.deregister(&id).await;
         self.reply_result(done).await
     }
@@ -51,7 +53,10 @@ impl Connection {
     pub(super) async fn service_heartbeat(&mut self) -> Replied {
         let msg::ServiceHeartbeatRequest { id, failure } = self.body().await?;
         let done = self.agent.announcer.heartbeat(&id, failure.as_deref());
-        self.reply_result(done.await).await
+        if done.await.map_err(refused)? {
+            self.client.has_reported(&id, failure.is_none());
+        }
+        self.reply().await
     }
 }
 

@@ -10,6 +10,9 @@ const MAX_LISTED: usize = 1000;
 impl Connection {
     pub(super) async fn queue(&mut self) -> Replied {
         let request: msg::QueueRequest = self.body().await?;
+        if request.purge {
+            self.client.asks_to("purge waiting events");
+        }
         if request.purge && self.read_only {
             return Err(refused(msg::error::READ_ONLY));
         }

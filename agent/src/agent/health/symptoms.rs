@@ -1,0 +1,130 @@
+//! Measures this agent's link and process, publishes what is unusual, and keeps track of the members that are lossy,
+//! slow or stalling. A cluster that is well publishes nothing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serf_core::{Config, Counters, Name, Status};
+use serf_tokio::{CallError, States, Stats};
+use tokio::time::{Instant, sleep_until};
+
+use crate::agent::Agent;
+use crate::cluster::catalogue::SYMPTOMS_KEY;
+use crate::diagnostics::reachability::{Culprits, MAX_PUBLISHERS, Meter, Pace, Reading, Symptoms};
+use crate::handler::failure::is_known_to;
+use crate::system::sync::lock;
+
+/// The time between readings, in probe intervals. It grows with the cluster, as their cost does.
+const READING_INTERVAL: u32 = 2;
+const INTERVAL_PER_MEMBER: Duration = Duration::from_micros(500);
+
+/// How often symptoms are published, and how long they last without that, in probe intervals.
+const PUBLISH_INTERVAL: u32 = 10;
+const TIME_TO_LIVE: u32 = 60;
+
+/// Returns the task that does so until the node stops.
+pub(crate) fn watch(
+    agent: Arc<Agent>,
+    config: &Config,
+) -> impl Future<Output = Result<(), CallError>> + use<> {
+    let pace = Pace {
+        interval: config.probe_interval,
+        timeout: config.probe_timeout,
+    };
+    run(agent, pace)
+}
+
+async fn run(agent: Arc<Agent>, pace: Pace) -> Result<(), CallError> {
+    let node = &agent.handle;
+    let states = node.states().await?;
+    let began = Instant::now();
+    let mut meter = Meter::new(pace);
+    let mut before = node.stats().await?;
+    let mut published: Option<Instant> = None;
+    loop {
+        let members = u32::try_from(before.members).unwrap_or(u32::MAX);
+        let pause = (pace.interval * READING_INTERVAL).max(INTERVAL_PER_MEMBER * members);
+        // The jitter keeps readings from falling into step with regular stalls.
+        let due = Instant::now() + pause.mul_f64(0.75 + fastrand::f64() / 2.0);
+        sleep_until(due).await;
+        let stats = node.stats().await?;
+        let reading = reading(&before.counters, &stats, due.elapsed());
+        let own = meter.record(&reading, began.elapsed());
+        before = stats;
+
+        let mut all = published_symptoms(&states);
+        all.remove(node.name());
+        let is_due = published.is_none_or(|at| at.elapsed() >= pace.interval * PUBLISH_INTERVAL);
+        match own.filter(|own| is_among_worst(own, &all, pace)) {
+            Some(own) if is_due => {
+                let json = serde_json::to_string(&own).expect("plain data has a JSON form");
+                let time_to_live = pace.interval * TIME_TO_LIVE;
+                // If the node's state is full, only this agent knows.
+                let _ = node.set_state_for(SYMPTOMS_KEY, json, time_to_live).await;
+                published = Some(Instant::now());
+            }
+            None if published.take().is_some() => {
+                let _ = node.remove_state(SYMPTOMS_KEY).await;
+            }
+            _ => {}
+        }
+        all.extend(own.map(|own| (node.name().clone(), own)));
+        let culprits = judge(&agent, all, pace).await?;
+        *lock(&agent.culprits) = culprits;
+    }
+}
+
+fn reading(before: &Counters, stats: &Stats, delay: Duration) -> Reading {
+    let change = |counter: fn(&Counters) -> u64| counter(&stats.counters) - counter(before);
+    let detours = stats.reachability.detours.iter();
+    Reading {
+        probes: change(|it| it.probes).saturating_sub(change(|it| it.failed_probes)),
+        missed: change(|it| it.probes_saved_by_helpers + it.probes_saved_by_stream),
+        round_trip: change(|it| it.round_trip_micros)
+            .checked_div(change(|it| it.round_trips))
+            .map(Duration::from_micros),
+        delay,
+        peers: stats.alive.saturating_sub(1),
+        detours: detours.map(|detour| detour.age).collect(),
+    }
+}
+
+fn published_symptoms(states: &States) -> BTreeMap<Name, Symptoms> {
+    let mut all = BTreeMap::new();
+    for (member, state) in states.all().iter() {
+        let symptoms = state
+            .get(SYMPTOMS_KEY)
+            .map(serde_json::from_str::<Symptoms>);
+        if let Some(Ok(symptoms)) = symptoms {
+            all.insert(member.clone(), symptoms);
+        }
+    }
+    all
+}
+
+fn is_among_worst(own: &Symptoms, others: &BTreeMap<Name, Symptoms>, pace: Pace) -> bool {
+    let is_as_bad = |other: &&Symptoms| other.severity(pace) >= own.severity(pace);
+    others.values().filter(is_as_bad).count() < MAX_PUBLISHERS
+}
+
+async fn judge(
+    agent: &Agent,
+    mut published: BTreeMap<Name, Symptoms>,
+    pace: Pace,
+) -> Result<Culprits, CallError> {
+    if published.is_empty() {
+        return Ok(Culprits::default());
+    }
+    let mut live = agent.handle.members().await?;
+    live.retain(|member| member.status() == Status::Alive);
+    let symptoms = live
+        .iter()
+        .filter_map(|it| published.remove_entry(it.name()));
+    let mut symptoms = Vec::from_iter(symptoms);
+    symptoms.sort_by(|one, other| other.1.severity(pace).total_cmp(&one.1.severity(pace)));
+    symptoms.truncate(MAX_PUBLISHERS);
+    let has_mute = !live.iter().all(is_known_to);
+    let symptoms = BTreeMap::from_iter(symptoms);
+    Ok(Culprits::among(&symptoms, live.len(), has_mute, pace))
+}
