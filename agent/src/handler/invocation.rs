@@ -10,6 +10,8 @@ use crate::handler::event::AgentEvent;
 pub(super) struct Local {
     pub(super) name: String,
     pub(super) tags: Tags,
+    /// The id of the roll-out that the handler runs for, if any.
+    pub(super) rollout: Option<String>,
     /// Where `serf` reaches the agent, if that is known.
     pub(super) rpc_addr: Option<String>,
     /// The token that it needs there, unless the agent's environment has one.
@@ -22,6 +24,7 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
     let Local {
         name,
         tags,
+        rollout,
         rpc_addr,
         rpc_auth,
     } = local;
@@ -41,6 +44,9 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
     set("SERF_EVENT", event.kind());
     set("SERF_SELF_NAME", name);
     set("SERF_SELF_ROLE", role);
+    if let Some(id) = rollout {
+        set("SERF_ROLLOUT", id);
+    }
     match event {
         AgentEvent::Member { .. } | AgentEvent::Loss(_) => {}
         AgentEvent::User(event, _) => {
@@ -167,6 +173,7 @@ mod tests {
     fn a_nul_in_remote_text_is_replaced_and_handlers_get_the_rpc_address() {
         let local = Local {
             name: "a".to_owned(),
+            rollout: None,
             tags: [("x".to_owned(), "1\0".to_owned())].into(),
             rpc_addr: Some("127.0.0.1:7373".to_owned()),
             rpc_auth: None,

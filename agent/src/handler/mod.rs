@@ -10,10 +10,12 @@
 //! - `runner`: the task that starts them; `gate`: its last check; `selection`: listing and purging
 //! - `responders`: declining a query once no handler and no client can answer it
 //! - `command`, `invocation`, `output`: one process, its input and its output
+//! - `failure`: tells the sender of a query why its handler has failed
 
 mod backlog;
 mod command;
 pub(crate) mod event;
+pub(crate) mod failure;
 mod filter;
 mod gate;
 mod invocation;

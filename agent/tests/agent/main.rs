@@ -47,6 +47,7 @@ mod released;
 mod reload;
 mod responders;
 mod restarts;
+mod rollouts;
 mod rotation;
 mod rpc_client;
 mod rpc_guards;

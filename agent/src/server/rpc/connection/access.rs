@@ -28,19 +28,21 @@ pub(super) fn only_reads(name: &str) -> bool {
         command::QUEUE,
         command::SCENARIO,
         command::REACHABILITY,
+        command::ROLLOUTS,
     ]
     .contains(&name)
 }
 
 impl Connection {
     pub(super) fn client(&self) -> Client {
-        Client::new("RPC", &self.peer)
+        self.client.clone()
     }
 
     pub(super) async fn auth(&mut self) -> Replied {
         let request: msg::AuthRequest = self.body().await?;
         let rights = self.secrets.borrow().tokens.rpc_rights(&request.auth_key);
         let Some(rights) = rights else {
+            self.client.shows_wrong_token();
             return Err(refused(error::INVALID_AUTH));
         };
         self.token = request.auth_key.into();
