@@ -105,7 +105,7 @@ async fn watch_cluster_keys(agent: &Agent) -> Result<(), Stopped> {
             if current.get(key) != known.get(key) && writer != Some(agent.handle.name()) {
                 by_writer.entry(writer).or_default().push(key);
             }
-            // A join can bring thousands of keys, and this thread answers probes.
+            // A join can bring thousands of keys, and this thread serves clients.
             tokio::task::coop::consume_budget().await;
         }
         for (writer, keys) in by_writer {

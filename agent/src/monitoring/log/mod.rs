@@ -124,9 +124,6 @@ impl Log {
             let text = format!("Dropped {count} log lines after a write error: {why}");
             log.line(Level::Warn, "agent", &text, &[]).printed()
         });
-        let shared = Arc::clone(&self.shared);
-        let redact = move |text: &str| lock(&shared.redaction).apply(text).into_owned();
-        crate::system::secrets::install(Box::new(redact));
         let _ = tracing::subscriber::set_global_default(Collector(self.clone()));
     }
 
