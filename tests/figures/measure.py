@@ -46,7 +46,6 @@ UNTIMED = {
     "healing-with-limited-hosts",
     "estimates-of-false-failures",
     "the-regression-gate",
-    "requests-under-overload",
     "internals-the-core",
     "internals-lifeguard",
 }

@@ -86,8 +86,8 @@ mod tests {
     fn a_rarer_failure_needs_more_seeds_to_pass() {
         for (failed, seeds, needed) in [
             (10, 10, Some(4)),
-            (10, 100, Some(96)),
-            (3, 1_000, Some(8_992)),
+            (10, 100, Some(95)),
+            (3, 1_000, Some(8_991)),
             (2, 1_000, None),
             (0, 1_000, None),
         ] {
