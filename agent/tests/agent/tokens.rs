@@ -118,6 +118,7 @@ fn a_reload_replaces_the_tokens_of_clients_and_handlers_keep_theirs() {
     for path in ["/", "/metrics", "/v1/members", "/v1/changes", "/v1/states"] {
         assert_eq!(status(path, "wrong"), 401, "{path}");
     }
+    agent.process.wait_for("shows a wrong token");
     assert_eq!(
         (status("/livez", ""), status("/metrics", "http-old")),
         (200, 200)

@@ -130,7 +130,7 @@ impl Access {
     /// Returns whether a request shows a token that is not the agent's. A proxy's own credentials are none.
     pub(super) fn is_wrong_token(&self, headers: &HeaderMap) -> bool {
         let scheme = text(headers, &AUTHORIZATION).and_then(|it| it.split(' ').next());
-        scheme.is_some_and(|it| it.eq_ignore_ascii_case("Bearer")) && !self.knows_token(headers)
+        scheme.is_some_and(|it| it.eq_ignore_ascii_case("Bearer")) && self.rights(headers).is_none()
     }
 
     fn is_own(&self, name: &str) -> bool {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hyper::body::Incoming;
+use hyper::header::AUTHORIZATION;
 use hyper::{Method, Request, StatusCode};
 use serde_json::json;
 
@@ -107,6 +108,9 @@ async fn route(
         && !is_probe
         && !changes
     {
+        if request.headers().contains_key(AUTHORIZATION) {
+            client.shows_wrong_token();
+        }
         return Ok(unauthorized(why.to_string()).into());
     }
     if path == "/metrics" || is_probe {
