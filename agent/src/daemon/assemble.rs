@@ -17,14 +17,18 @@ use crate::handler::Handlers;
 use crate::monitoring::log::Log;
 
 /// Opens the store, if there is one, and claims it for this node.
-pub(super) fn open_store(loaded: &mut Loaded) -> Result<Option<Store>, String> {
+pub(super) async fn open_store(loaded: &mut Loaded) -> Result<Option<Store>, String> {
     let store = crate::system::store::open(
         loaded.settings.snapshot.as_deref(),
         loaded.discovery.services_file.as_deref(),
     );
     let store = store.map_err(|error| error.to_string())?;
-    if let Some(store) = &store {
-        owner::claim(store, loaded)?;
+    if let Some(store) = &store
+        && owner::claim(store, loaded)?
+    {
+        // The snapshot has been emptied. If this start failed before the commit, the next would judge the
+        // old store again without it. The store logs a failure.
+        let _ = crate::system::store::flush(store).await;
     }
     Ok(store)
 }

@@ -68,6 +68,7 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
 
     console.status("Starting Serf agent...");
     let store = open_store(&mut loaded)
+        .await
         .map_err(|error| format!("Failed to start the Serf agent: {error}"))?;
     let checkpoints = store.as_ref().map(Store::checkpoints);
     let (agent, node_events) = assemble(&loaded, &bind, log, store, handover).await?;

@@ -30,7 +30,8 @@ const KEPT: [&str; 3] = ["signatures", "imported", adoption::TABLE];
 const STORE_SUFFIX: &str = ".store";
 
 /// Marks the store as that of this node and its cluster. What another one has stored is set aside first.
-pub(super) fn claim(store: &Store, loaded: &mut Loaded) -> Result<(), String> {
+/// Returns whether the store names another node or cluster.
+pub(super) fn claim(store: &Store, loaded: &mut Loaded) -> Result<bool, String> {
     let snapshot = loaded.settings.snapshot.clone();
     let files = Files {
         store,
@@ -46,6 +47,7 @@ pub(super) fn claim(store: &Store, loaded: &mut Loaded) -> Result<(), String> {
     let differences = stored
         .as_ref()
         .and_then(|stored| stored.other_cluster(&current, is_renamed, &files.read_snapshot()));
+    let is_foreign = is_renamed || differences.is_some();
     let mut transaction = Transaction::new();
     if let Some(differences) = differences {
         leave_behind(&files, &differences, &mut transaction)?;
@@ -59,7 +61,7 @@ pub(super) fn claim(store: &Store, loaded: &mut Loaded) -> Result<(), String> {
     if let Some(path) = loaded.adopted() {
         adoption::adopt(store, path, &loaded.settings.node_name);
     }
-    Ok(())
+    Ok(is_foreign)
 }
 
 /// Keeps the stored identity up to date while the keys are rotated, until the node stops.
