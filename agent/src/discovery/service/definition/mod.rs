@@ -83,10 +83,12 @@ impl Definition {
         checks.for_each(|check| check.hide_secrets(mask));
     }
 
-    /// Returns the passwords and tokens of its checks.
+    /// Returns the passwords and tokens of its checks. One that is a part of the service's name or id is left
+    /// out, because hiding it would rename the service in every answer.
     pub(crate) fn credentials(&self) -> impl Iterator<Item = &str> {
         let checks = self.check.iter().chain(&self.checks);
-        checks.flat_map(CheckDefinition::credentials)
+        let credentials = checks.flat_map(CheckDefinition::credentials);
+        credentials.filter(move |text| !self.name.contains(*text) && !self.id.contains(*text))
     }
 
     fn validate(mut self, id: &str, origin: Origin) -> Result<Service, Problem> {
@@ -183,6 +185,14 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<(Vec<Service>, Vec<String>), Service
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_password_that_names_the_service_is_not_hidden() {
+        let text = r#"{"name": "rabbitmq", "port": 5672, "checks": [
+            {"http": "http://admin:rabbitmq@a/"}, {"http": "http://admin:77aa0c41@a/"}]}"#;
+        let definition: Definition = serde_json::from_str(text).unwrap();
+        assert_eq!(Vec::from_iter(definition.credentials()), ["77aa0c41"]);
+    }
 
     #[test]
     fn consul_files_and_api_bodies_mean_the_same_and_ignored_keys_are_named() {
