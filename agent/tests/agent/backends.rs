@@ -36,6 +36,7 @@ fn a_balancer_dials_only_what_it_uses_and_never_lists_a_backend_that_it_cannot_r
     };
     let lb = balancer();
     lb.process.wait_for("Template: wrote");
+    far.wait_for_members(&[("far", "alive"), ("lb", "alive"), ("near", "alive")]);
     change(&far, "-out-all");
     change(&far, "-in-all");
     lb.run(Which::Ours, "leave", &[]);

@@ -275,8 +275,10 @@ fn a_state_file_of_the_second_release_opens_whole() {
 fn deleting_more_keys_than_are_remembered_warns_and_names_the_absent() {
     let agent = Agent::start(Which::Ours, "a", &["-log-level=warn"]);
     let mut absent = Agent::start(Which::Ours, "b", &["-join", &agent.ip.to_string()]);
+    absent.wait_for_members(&[("a", "alive"), ("b", "alive")]);
     absent.run(Which::Ours, "leave", &[]);
     absent.process.exit_code();
+    agent.wait_for_members(&[("a", "alive"), ("b", "left")]);
     let keys =
         (0..=serf_core::ClusterState::REMEMBERED_DELETIONS).map(|n| (format!("j{n}"), json!("")));
     let scratch = Scratch::new("deletions");
