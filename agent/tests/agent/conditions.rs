@@ -122,21 +122,19 @@ fn a_member_that_keeps_stalling_is_named_everywhere() {
 
 #[test]
 fn a_member_with_another_key_is_not_called_down() {
-    let key = "-encrypt=AAAAAAAAAAAAAAAAAAAAAA==";
-    let a = start("a", &[key]);
+    let [old, new] = ["AAAAAAAAAAAAAAAAAAAAAA==", "BBBBBBBBBBBBBBBBBBBBBA=="];
+    let key = format!("-encrypt={old}");
+    let a = start("a", &[&key]);
     let join = format!("-join={}", a.ip);
-    let [_b, c] = ["b", "c"].map(|name| start(name, &[key, &join]));
+    let _b = start("b", &[&key, &join]);
+    let files = crate::support::Scratch::new("other-key");
+    let keyring = files.write("keyring", &format!("[{old:?}]"));
+    let c = start("c", &["-keyring-file", &keyring, &join]);
     a.wait_for_members(&["a", "b", "c"].map(|name| (name, "alive")));
-    let ip = c.ip;
-    drop(c);
-    let args = [
-        "-encrypt=BBBBBBBBBBBBBBBBBBBBBA==",
-        "-retry-interval=1s",
-        &format!("-retry-join={}", a.ip),
-    ];
-    a.wait_for_members(&[("a", "alive"), ("b", "alive"), ("c", "failed")]);
-    let _c = Agent::start_at(Which::Ours, ip, "c", &args);
+    files.write("keyring", &format!("[{new:?}]"));
+    assert!(c.run(Which::Ours, "reload", &[]).status.success());
     wait_for_condition(&a, "wrong-key", "c");
+    a.wait_for_members(&[("a", "alive"), ("b", "alive"), ("c", "failed")]);
     let text = stdout(&a.run(Which::Ours, "reachability", &["-explain"]));
     assert!(text.starts_with("The gossip key of c differs"), "{text}");
     assert!(!text.contains("down or cut off"), "{text}");

@@ -180,7 +180,7 @@ fn the_demo_shows_a_stopped_node_as_failed_and_explains_a_partition() {
     browser.wait_for(&format!("{row} && {row}.querySelector('button.act')"));
     browser.run(&format!("{row}.querySelector('button.act').click()"));
     browser.wait_for(&format!("{row}.dataset.state === 'failed'"));
-    browser.wait_for(&format!("{row} === $('list').lastChild"));
+    browser.wait_for(&format!("{row} === $('list').firstChild"));
     browser.shows("list", concat!(" · ", env!("CARGO_PKG_VERSION")));
     browser.shows("news", "web2 is suspected");
     browser.shows("services", "1 failed on web2");
@@ -298,8 +298,8 @@ fn members_with_trouble_come_first_and_show_their_tags() {
     browser.open(&format!("http://{}:7374/", a.ip));
     browser.wait_for("$('list').children.length === 3");
     z.process.signal("STOP");
-    browser.wait_for("troubles.has('z') && $('list').firstChild.innerText.includes('rack=r7')");
-    browser.wait_for("!$('list').innerText.includes('rack=r1')");
+    browser.wait_for("troubles.has('z') && $('list').firstChild.textContent.includes('rack=r7')");
+    browser.wait_for("!$('list').textContent.includes('rack=r1')");
     browser.assert_fits_the_screen();
 }
 

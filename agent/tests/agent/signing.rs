@@ -137,7 +137,9 @@ fn an_unsigned_event_reaches_no_consumer_and_displaces_no_signed_one() {
     site.wait_for("rendered", "v1 open");
     for (stream, plain) in [(http, r#""payload":"v1""#), (rpc, "{0x76, 0x31}")] {
         stream.wait_for(r#""note""#);
-        let text = stream.lines().concat();
+        let mut lines = stream.lines();
+        lines.retain(|line| !line.contains("Audit: "));
+        let text = lines.concat();
         assert!(
             text.contains(plain) && text.matches(r#""deploy""#).count() == 1,
             "{text}"

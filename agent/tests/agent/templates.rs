@@ -237,7 +237,8 @@ fn a_splay_spreads_the_commands_of_one_change() {
     };
     let config = json!({ "templates": Vec::from_iter((0..12).map(template)) });
     let config = scratch.write("agent.json", &config.to_string());
-    let _agent = Agent::start(Which::Ours, "a", &["-config-file", &config]);
+    let agent = Agent::start(Which::Ours, "a", &["-config-file", &config]);
+    let _peer = web("b", &agent.ip.to_string());
     let times: Vec<u64> = eventually("all commands", || {
         let text = fs::read_to_string(scratch.path("times")).unwrap_or_default();
         let times = Vec::from_iter(text.lines().map(|line| line.parse().unwrap()));

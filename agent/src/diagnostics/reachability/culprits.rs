@@ -25,6 +25,10 @@ const DEVIATIONS: f64 = 3.5;
 /// With this share, answers that are all late look the same as lost ones.
 const NEARLY_ALL: f64 = 0.85;
 
+/// A member that misses this share is behind a filter, which shows as broken paths. If the filter drops only
+/// incoming datagrams, the member has no detour that would explain its misses.
+const FILTERED_SHARE: f64 = 0.95;
+
 /// How many times the typical round trip that of a slow member is.
 const SLOW_FACTOR: f64 = 1.5;
 
@@ -136,7 +140,7 @@ impl Culprits {
         let (ranked, median) = self.ranked(symptoms, live, Symptoms::missed_share);
         let typical = median.max(NORMAL_SHARE);
         let peers = live.saturating_sub(1).max(1) as f64;
-        for (member, share) in ranked {
+        for (member, share) in ranked.into_iter().filter(|it| it.1 < FILTERED_SHARE) {
             // Each peer gets an equal part of a member's probes.
             let exceeds = |bad_peers: usize| share >= bad_peers as f64 / peers + MIN_MARGIN;
             if share < LOSSY_SHARE || !exceeds(self.named.len()) {

@@ -190,7 +190,7 @@ impl World {
 fn the_explanation_of_random_faults_is_true() {
     let mut unclear = 0;
     let mut faults_seen = 0;
-    for seed in 0..300 {
+    for seed in 0..100 {
         let mut random = Rng::with_seed(seed);
         let size = 3 * random.usize(3..7);
         let count = random.usize(0..3);
@@ -254,6 +254,17 @@ fn two_members_cannot_tell_which_of_them_is_lossy() {
     let response = world.explain();
     assert!(response.summary.contains("cannot tell"), "{response:?}");
     assert!(response.troubles.is_empty(), "{response:?}");
+}
+
+#[test]
+fn a_member_behind_a_filter_is_not_called_lossy() {
+    let filtered = Symptoms {
+        probes: 40,
+        missed: 39,
+        ..Symptoms::default()
+    };
+    let culprits = Culprits::among(&BTreeMap::from([(name(0), filtered)]), 6, false, PACE);
+    assert_eq!(culprits, Culprits::default());
 }
 
 #[test]

@@ -197,13 +197,18 @@ impl Grouping {
     fn fit_to_paths(&self, evidence: &Evidence) -> Fit {
         let blocks = self.blocks(evidence);
         let mut sum = 0;
-        // A fault within a group is not explained by it.
+        // A fault within a group is not explained by it, and counts twice against it.
+        let within = blocks.iter().filter(|(it, _)| it[0] == it[1]);
+        let within: usize = within.map(|(_, block)| block.paths.len()).sum();
         for (&[one, other], block) in blocks.iter().filter(|(it, _)| it[0] != it[1]) {
             let affected = pairs(block.ends[0].len(), block.ends[1].len());
             let spanned = pairs(self.groups[one].reached, self.groups[other].reached);
             sum += 100 * block.paths.len() as u64 * affected / spanned.max(1);
         }
-        (sum / evidence.paths.len().max(1) as u64, blocks.len())
+        (
+            sum / (evidence.paths.len() + within).max(1) as u64,
+            blocks.len(),
+        )
     }
 
     /// The same for the pairs of a member that is reached and one that is not.

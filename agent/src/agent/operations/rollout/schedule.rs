@@ -185,7 +185,8 @@ impl Schedule {
         waiting.retain(|&index| self.hosts[index].status.stage == Stage::Waiting);
         let zone = &self.hosts[waiting[0]].zone;
         waiting.retain(|&index| self.hosts[index].zone == *zone);
-        waiting.sort_by_key(|&index| sight(index).rank);
+        // Services in tags have no reason for their drain, so only the host knows that a roll-out has made it.
+        waiting.sort_by_key(|&index| (!self.hosts[index].status.drained, sight(index).rank));
 
         let size = self.batch_size();
         let mut usable = self.usable(view);

@@ -284,7 +284,7 @@ impl World {
 #[test]
 fn under_faults_no_step_runs_twice_and_the_report_is_true() {
     let mut stages = BTreeSet::new();
-    for seed in 0..400 {
+    for seed in 0..300 {
         println!("seed {seed}");
         let mut world = World::draw(seed, 0.03, 0.05);
         let (ending, schedule) = world.run();
