@@ -124,7 +124,7 @@ impl Handle {
     /// # Errors
     /// Fails if the payload is too large, the requester has failed or left, 512 replies to it are in flight,
     /// or the node has stopped. A handle from an adapter's `attach` does not wait for the node's thread with a reply
-    /// of up to 1 MiB, so it reports only the first and the last of these.
+    /// of up to 64 KiB, so it reports only the first and the last of these.
     pub async fn reply(&self, request: &Request, payload: &[u8]) -> Result<(), CallError> {
         let bytes = payload.len();
         let request = request.clone();

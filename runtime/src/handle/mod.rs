@@ -70,7 +70,7 @@ pub(crate) struct Shared {
     pub(crate) started: Instant,
     pub(crate) clocks: Arc<dyn Clocks>,
     pub(crate) random: Random,
-    /// A size of replies that is well within the node's limit.
+    /// A size at which 512 replies to one member are well within the node's limit on their bytes in flight.
     pub(crate) small_reply: usize,
     pub(crate) has_admission_rule: bool,
 }

@@ -101,7 +101,7 @@ impl Assembly {
             started: now - clocks.uptime(),
             clocks,
             random: Random::new(seed),
-            small_reply: (node.params().max_stream_message / 2).min(1 << 20),
+            small_reply: (node.params().max_stream_message / 128).min(64 << 10),
             has_admission_rule: options.admission.is_some(),
         });
         Self {
