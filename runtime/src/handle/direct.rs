@@ -93,8 +93,9 @@ impl Handle {
     /// Returns how long the sender of a request still waits for the reply, or zero if it has given up. It overstates
     /// that by the request's time in transit.
     ///
-    /// A subscription yields no request that has expired. Call this before work that starts later, and to limit the
-    /// calls that the work makes. On turmoil, call it only on the node's host.
+    /// The node drops the requests that expire unread, so a subscription yields an expired one only while the node's
+    /// thread is busy, or after the node has stopped. Call this before work that starts later, and to limit the calls
+    /// that the work makes. On turmoil, call it only on the node's host.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle, request: serf_runtime::Request) {

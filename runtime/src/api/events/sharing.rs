@@ -34,8 +34,8 @@ impl Sharing {
     /// Each goes to the subscriber with the index `key_of(sender, payload) % subscribers`. If that one was dropped,
     /// the next takes its keys.
     ///
-    /// `key_of` runs in the node's event loop, so it must be quick, and must not use the node or its subscriptions.
-    /// If it panics, the message is shared in turn.
+    /// `key_of` runs in the node's event loop, and on a thread that creates or drops a subscriber. It must be quick,
+    /// and must not use the node or its subscriptions. If it panics and unwinds, the message is shared in turn.
     ///
     /// # Panics
     /// Panics if `subscribers` is zero.
