@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use serf_core::Status;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::handover::Handover;
@@ -92,7 +93,11 @@ impl Stop {
                 }
             },
             () = self.signals.next_end() => return ExitCode::FAILURE,
-            () = sleep(LEAVE_LIMIT) => supervisor::asked(ExitCode::FAILURE),
+            () = sleep(LEAVE_LIMIT) => match agent.handle.local().await {
+                // It has announced its departure, and only waits for peers that may have failed.
+                Ok(local) if local.status() == Status::Left => ExitCode::SUCCESS,
+                _ => supervisor::asked(ExitCode::FAILURE),
+            },
         };
         self.end(code).await
     }

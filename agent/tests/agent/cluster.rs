@@ -185,6 +185,17 @@ fn the_effect_of_signals_is_configurable() {
 }
 
 #[test]
+fn a_leave_succeeds_although_the_only_peer_has_just_crashed() {
+    let mut peer = start("peer", &[]);
+    let mut agent = start("a", &["-join", &peer.ip.to_string()]);
+    agent.wait_for_members(&[("a", "alive"), ("peer", "alive")]);
+    peer.process.signal("KILL");
+    assert_eq!(peer.process.exit_code(), None);
+    agent.process.signal("INT");
+    assert_eq!(agent.process.exit_code(), Some(0));
+}
+
+#[test]
 fn a_second_signal_ends_the_agent_at_once() {
     let mut agent = start("a", &[]);
     agent.process.signal("INT");
