@@ -223,7 +223,7 @@ fn given(
 struct Side {
     runs: u64,
     failed: u64,
-    /// Whether it is a stored result that was interrupted, or lacks shards.
+    /// Whether it is a stored result that was interrupted, or lacks shards or seeds.
     incomplete: bool,
     numbers: Numbers,
     /// The mean count of each fault per seed, for results that have no distributions.
@@ -246,7 +246,9 @@ impl Side {
         Self {
             runs,
             failed: results.failed(),
-            incomplete: !results.unfinished.is_empty() || !results.missing().is_empty(),
+            incomplete: runs < results.wanted
+                || !results.unfinished.is_empty()
+                || !results.missing().is_empty(),
             means: partly.then(|| results.faults.iter().map(mean).collect()),
             numbers: results.numbers,
         }
@@ -259,7 +261,7 @@ impl Side {
                 self.failed, self.runs
             ))
         } else if self.incomplete && must_be_complete {
-            Some(format!("{name} was interrupted, or lacks shards"))
+            Some(format!("{name} was interrupted, or lacks shards or seeds"))
         } else {
             None
         };

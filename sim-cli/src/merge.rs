@@ -19,7 +19,12 @@ pub(crate) fn merge(args: &Args) -> Result<Verdict, BadInput> {
     let mut rejected = Vec::new();
     for path in &args.files {
         let results = sweep(path)?;
-        if results.baseline.as_ref().is_some_and(|it| !it.passed()) {
+        let is_short = results.seeds.len() < results.wanted;
+        if results
+            .baseline
+            .as_ref()
+            .is_some_and(|it| is_short || !it.passed())
+        {
             rejected.push(path);
         }
         match &mut merged {

@@ -300,6 +300,27 @@ fn a_gate_that_could_not_have_failed_does_not_pass() {
 }
 
 #[test]
+fn stored_results_that_a_budget_has_cut_short_pass_no_gate() {
+    let project = Project::new();
+    let explore = "explore s.toml --seeds 0..20";
+    project.expect(0, &format!("{explore} --save-baseline base.json"));
+    project.store(
+        "all.json",
+        &format!("{explore} --baseline base.json --json"),
+    );
+    project.expect(0, "merge all.json");
+
+    let mut results: Value = serde_json::from_str(&project.read("all.json")).unwrap();
+    results["wanted"] = Value::from(40);
+    results["parts"][0]["end"] = Value::from(40);
+    write(project.0.path(), "half.json", &results.to_string());
+    let errors = project.expect(1, "merge half.json");
+    assert!(errors.contains("did not pass its baseline"), "{errors}");
+    let errors = project.expect(1, "compare all.json half.json --tolerance 10%");
+    assert!(errors.contains("lacks shards or seeds"), "{errors}");
+}
+
+#[test]
 fn lost_responses_fail_the_gate_without_a_fault_or_an_expectation() {
     let project = Project::new();
     let queries = "lasts = '35s'\ncluster = { nodes = 4, joined = true }\nwork = [{ every = '1s', query = {} }]";
