@@ -33,7 +33,7 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Runs each kept scenario, with the settings of the sweep. Returns a line for each that still fails.
+    /// Runs each kept scenario, with the settings of the sweep. Returns a line for each that has not passed.
     pub(crate) fn rerun(
         &self,
         sweep: &Scenarios,
@@ -205,7 +205,7 @@ impl Kept {
         })
     }
 
-    /// Runs its own seed and fresh ones. Returns a line if any fails.
+    /// Runs its own seed and fresh ones. Returns a line unless all have run and passed.
     fn rerun(&self, limits: Limits) -> Result<Option<String>, BadInput> {
         let Self { path, trial, .. } = self;
         let needed = self.rate.and_then(Rate::seeds_to_show_a_fix);
@@ -232,7 +232,7 @@ impl Kept {
             return Ok(Some(line));
         }
         match needed {
-            _ if !is_complete => {}
+            _ if !is_complete => return Ok(Some(format!("{path} was interrupted"))),
             Some(_) => errln!("{path} is fixed: {seeds} seeds passed{before}"),
             None => errln!("{path}: {seeds} seeds passed, which may be luck{before}"),
         }

@@ -52,7 +52,7 @@ pub(crate) struct Results {
     /// failed.
     #[serde(default)]
     pub(crate) unfinished: BTreeSet<Part>,
-    /// A line for each kept scenario that still fails.
+    /// A line for each kept scenario that still fails, or was interrupted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) kept_failures: BTreeSet<String>,
     /// The number of seeds in those shards.
