@@ -1,7 +1,7 @@
 //! Mistakes in scenario files are explained in the files' own terms, and shrinking keeps causes.
 
 use serf_sim::scenario::model::Model;
-use serf_sim::scenario::{Builtin, Live, Scenario, Trial};
+use serf_sim::scenario::{Builtin, Live, Nodes, Part, Scenario, Trial};
 
 const BASE: &str = "lasts = '2m'\ncluster.nodes = 8";
 
@@ -193,6 +193,25 @@ fn a_scenario_refuses_the_keys_that_it_cannot_hold() {
     let message = Scenario::parse(BEYOND_THE_STRUCTS).unwrap_err().to_string();
     let tables = "cluster, member, hosts, deployment, config, network, fault, work, expect";
     assert!(message.contains(tables), "{message}");
+}
+
+#[test]
+fn expectations_keep_their_meaning_in_a_smaller_cluster() {
+    let text =
+        "lasts = '1m'\ncluster.nodes = 40\nexpect = { except = [7], missing_at_once = '10%' }
+                fault = [{ at = '1s', for = '5s', pause.nodes = [7] }]";
+    let paused = |model: &Model| -> Option<Nodes> {
+        let pause = model.faults.first()?.pause.as_ref()?;
+        Some(pause.nodes.clone())
+    };
+    let mut fails = |candidate: &Trial| {
+        let model = candidate.model();
+        matches!(paused(&model), Some(Nodes::These(_))) && model.expect.missing_at_once.is_some()
+    };
+    let small = Trial::parse(text).unwrap().shrink(500, &mut fails).model();
+    assert!(small.cluster.nodes < 8, "{}", small.to_toml());
+    assert_eq!(small.expect.except, paused(&small));
+    assert_eq!(small.expect.missing_at_once, Some(Part::Count(4)));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::scenario::format::model::Model;
-use crate::scenario::format::values::nodes::Nodes;
+use crate::scenario::format::values::nodes::{Nodes, Part};
 use crate::scenario::format::values::units::Span;
 
 /// Work is thinned out up to this interval.
@@ -145,6 +145,9 @@ fn selections(model: &mut Model) -> Vec<&mut Nodes> {
         all.push(&mut rule.nodes);
         all.extend(&mut rule.refuse);
     }
+    all.extend(&mut model.expect.except);
+    let sides = model.expect.sides.iter_mut();
+    all.extend(sides.filter_map(|bounds| bounds.nodes.as_mut()));
     all
 }
 
@@ -195,6 +198,9 @@ fn keep_nodes(model: &mut Model, wanted: usize) {
             .unwrap_or(wanted)
             .into();
     }
+    // A share of fewer nodes would be a stricter limit, which a single crash can exceed.
+    let missing = model.expect.missing_at_once;
+    model.expect.missing_at_once = missing.map(|part| Part::Count(part.of(count)));
     let first_late = count - model.cluster.late;
     model.cluster.late = kept.iter().filter(|&&node| node >= first_late).count();
     model.cluster.nodes = wanted;
