@@ -226,8 +226,14 @@ const BENCHMARKS: [(&str, &str, &str); 9] = [
     ),
 ];
 
-/// The commands that can compare with a baseline. A test of this file sabotages each.
-const GATES: [&str; 4] = ["explore", "merge", "compare", "bench"];
+/// Each option that makes a command a gate, and the commands that have it. A test of this file sabotages each.
+const GATES: [(&str, &[&str]); 3] = [
+    ("--tolerance", &["explore", "merge", "compare", "bench"]),
+    ("--failures", &["explore"]),
+    ("--limit", &["worst"]),
+];
+
+const NO_DETECTION: &str = "--set config.suspicion_mult=600 --set config.suspicion_max_mult=1";
 
 #[test]
 fn every_benchmark_and_gate_has_a_sabotaged_run() {
@@ -241,12 +247,35 @@ fn every_benchmark_and_gate_has_a_sabotaged_run() {
     let help = text(&project.run("--help").stdout);
     let commands = help.lines().skip_while(|line| *line != "Commands:").skip(1);
     let commands = commands.map_while(|line| line.split_whitespace().next());
-    let is_gate = |command: &&str| {
-        text(&project.run(&format!("{command} --help")).stdout).contains("--tolerance")
-    };
-    let mut gates = Vec::from_iter(commands.filter(is_gate));
-    gates.sort_by_key(|gate| GATES.iter().position(|known| known == gate));
-    assert_eq!(gates, GATES);
+    let help_of = |command: &str| text(&project.run(&format!("{command} --help")).stdout);
+    let helps = Vec::from_iter(commands.map(|command| (command, help_of(command))));
+    for (option, known) in GATES {
+        let gates = helps.iter().filter(|(_, help)| help.contains(option));
+        let gates = Vec::from_iter(gates.map(|(command, _)| *command));
+        assert_eq!(gates, known, "{option}");
+    }
+}
+
+#[test]
+fn a_limit_on_the_worst_case_fails_when_it_is_sabotaged() {
+    let project = Project::new();
+    let worst = "worst s.toml --set lasts=1m --figure detection --tries 0 --limit 30s";
+    project.expect(0, worst);
+    let errors = project.expect(1, &format!("{worst} {NO_DETECTION} --report r.html"));
+    assert!(errors.contains("stays within 30s: a run had"), "{errors}");
+}
+
+#[test]
+fn a_kept_scenario_fails_the_sweep_when_it_is_sabotaged() {
+    let project = Project::new();
+    let header = "# Kept by serf-sim 0.1.6. It failed with 10 of 10 fresh seeds.";
+    let kept = format!("{header}\n{CRASH}\nexpect.converged_within = '30s'");
+    std::fs::create_dir(project.0.path().join("kept")).unwrap();
+    write(project.0.path(), "kept/crash.toml", &kept);
+    let explore = "explore s.toml --seeds 0..1 --failures kept";
+    project.expect(0, explore);
+    let errors = project.expect(1, &format!("{explore} {NO_DETECTION}"));
+    assert!(errors.contains("crash.toml still fails"), "{errors}");
 }
 
 #[test]
