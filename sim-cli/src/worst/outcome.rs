@@ -159,8 +159,9 @@ impl<'a> Outcome<'a> {
             let mut report = report;
             report.stopped |= interrupt::requested();
             let at = report.simulated;
-            let unmet = self.unmet_limit(most, is_short);
-            report.failure = report.failure.or(unmet.map(|wrong| Wrong { at, ..wrong }));
+            if let Some(wrong) = self.unmet_limit(most, is_short) {
+                report.overrule(Wrong { at, ..wrong });
+            }
             let mut page = evidence.page("The worst case", &trial, &report, &repeat);
             page.beside = Some(&beside);
             page.lead = self.html(most, &faults);

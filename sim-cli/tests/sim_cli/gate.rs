@@ -263,6 +263,7 @@ fn a_limit_on_the_worst_case_fails_when_it_is_sabotaged() {
     project.expect(0, worst);
     let errors = project.expect(1, &format!("{worst} {NO_DETECTION} --report r.html"));
     assert!(errors.contains("stays within 30s: a run had"), "{errors}");
+    assert!(!project.read("r.html").contains("the run ended early"));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::evidence::Evidence;
 use crate::check::{Finding, Violation};
 use crate::scenario::format::model::Model;
-use crate::scenario::report::Report;
+use crate::scenario::report::{Report, Wrong};
 use crate::{Failure, World};
 
 /// The key of the standard checks among the verdicts.
@@ -77,6 +77,17 @@ impl Model {
             }
             failure.found = self.with_names(&failure.found);
             report.failure = Some(failure.into());
+        }
+    }
+}
+
+#[cfg(feature = "internal")]
+impl Report {
+    /// Fails a run for a reason outside its scenario, unless it has failed already. Its requirements keep their results.
+    pub fn overrule(&mut self, wrong: Wrong) {
+        if self.failure.is_none() {
+            self.set(Self::VERDICTS, COMPLETE, 1);
+            self.failure = Some(wrong);
         }
     }
 }
