@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::check::settling_time;
 use crate::scenario::format::model::Model;
-use crate::scenario::report::Report;
+use crate::scenario::report::{ALSO_VIOLATED, Report};
 use crate::scenario::shrink::{failed_after, failure_kind};
 
 /// The most suspects.
@@ -103,11 +103,13 @@ impl Model {
         (0..self.faults.len()).filter(has_begun).collect()
     }
 
-    /// Returns the nodes that a failure names, by name or as in `node 7`, in the order of its text.
+    /// Returns the nodes that the earliest violation names, by name or as in `node 7`, in the order of its text.
     fn named_nodes(&self, failed: &Report) -> Vec<usize> {
         let names = self.names();
         let found = failed.failure.as_ref().map_or("", |wrong| &wrong.found);
+        let found = found.split(ALSO_VIOLATED).next().unwrap_or(found);
         let words = found.split([' ', ',', ';', ':', '(', ')', '"']);
+        let words = words.map(|word| word.trim_end_matches('.'));
         let previous = std::iter::once("").chain(words.clone());
         let nodes = previous.zip(words).filter_map(|(previous, word)| {
             let index = word.parse().ok().filter(|_| previous.starts_with("node"));

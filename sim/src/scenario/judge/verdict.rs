@@ -3,7 +3,7 @@
 use super::evidence::Evidence;
 use crate::check::{Finding, Violation};
 use crate::scenario::format::model::Model;
-use crate::scenario::report::{Report, Wrong};
+use crate::scenario::report::{ALSO_VIOLATED, Report, Wrong};
 use crate::{Failure, World};
 
 /// The key of the standard checks among the verdicts.
@@ -109,7 +109,7 @@ fn violations(world: &World, all: &[Evidence]) -> Option<Failure> {
     ) in later
     {
         let at = at.as_nanos() as f64 / 1e9;
-        found += &format!(". Also violated, at {at:.3} s: {expected}: {more}");
+        found += &format!("{ALSO_VIOLATED}, at {at:.3} s: {expected}: {more}");
     }
     world.set_symptom(first.symptom);
     Some(Failure {

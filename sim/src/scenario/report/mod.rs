@@ -86,6 +86,9 @@ impl From<Failure> for Wrong {
     }
 }
 
+/// Begins each later violation in the text of a failure.
+pub(super) const ALSO_VIOLATED: &str = ". Also violated";
+
 impl Report {
     /// The table of [`Report::checks`] that counts obligations by their kind, and the excused ones as `KIND: EXCUSE`.
     pub const EXCUSES: &str = "obligations and their excuses";
