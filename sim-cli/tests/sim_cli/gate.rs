@@ -226,8 +226,14 @@ const BENCHMARKS: [(&str, &str, &str); 9] = [
     ),
 ];
 
-/// The commands that can compare with a baseline. A test of this file sabotages each.
-const GATES: [&str; 4] = ["explore", "merge", "compare", "bench"];
+/// Each option that makes a command a gate, and the commands that have it. A test of this file sabotages each.
+const GATES: [(&str, &[&str]); 3] = [
+    ("--tolerance", &["explore", "merge", "compare", "bench"]),
+    ("--failures", &["explore"]),
+    ("--limit", &["worst"]),
+];
+
+const NO_DETECTION: &str = "--set config.suspicion_mult=600 --set config.suspicion_max_mult=1";
 
 #[test]
 fn every_benchmark_and_gate_has_a_sabotaged_run() {
@@ -241,12 +247,36 @@ fn every_benchmark_and_gate_has_a_sabotaged_run() {
     let help = text(&project.run("--help").stdout);
     let commands = help.lines().skip_while(|line| *line != "Commands:").skip(1);
     let commands = commands.map_while(|line| line.split_whitespace().next());
-    let is_gate = |command: &&str| {
-        text(&project.run(&format!("{command} --help")).stdout).contains("--tolerance")
-    };
-    let mut gates = Vec::from_iter(commands.filter(is_gate));
-    gates.sort_by_key(|gate| GATES.iter().position(|known| known == gate));
-    assert_eq!(gates, GATES);
+    let help_of = |command: &str| text(&project.run(&format!("{command} --help")).stdout);
+    let helps = Vec::from_iter(commands.map(|command| (command, help_of(command))));
+    for (option, known) in GATES {
+        let gates = helps.iter().filter(|(_, help)| help.contains(option));
+        let gates = Vec::from_iter(gates.map(|(command, _)| *command));
+        assert_eq!(gates, known, "{option}");
+    }
+}
+
+#[test]
+fn a_limit_on_the_worst_case_fails_when_it_is_sabotaged() {
+    let project = Project::new();
+    let worst = "worst s.toml --set lasts=1m --figure detection --tries 0 --limit 30s";
+    project.expect(0, worst);
+    let errors = project.expect(1, &format!("{worst} {NO_DETECTION} --report r.html"));
+    assert!(errors.contains("stays within 30s: a run had"), "{errors}");
+    assert!(!project.read("r.html").contains("the run ended early"));
+}
+
+#[test]
+fn a_kept_scenario_fails_the_sweep_when_it_is_sabotaged() {
+    let project = Project::new();
+    let header = "# Kept by serf-sim 0.1.6. It failed with 10 of 10 fresh seeds.";
+    let kept = format!("{header}\n{CRASH}\nexpect.converged_within = '30s'");
+    std::fs::create_dir(project.0.path().join("kept")).unwrap();
+    write(project.0.path(), "kept/crash.toml", &kept);
+    let explore = "explore s.toml --seeds 0..1 --failures kept";
+    project.expect(0, explore);
+    let errors = project.expect(1, &format!("{explore} {NO_DETECTION}"));
+    assert!(errors.contains("crash.toml still fails"), "{errors}");
 }
 
 #[test]
@@ -297,6 +327,27 @@ fn a_gate_that_could_not_have_failed_does_not_pass() {
     assert!(errors.contains("a baseline needs all"), "{errors}");
     let errors = project.expect(1, "explore s.toml --seeds 0..2 --shard 2/3");
     assert!(errors.contains("there is no seed to run"), "{errors}");
+}
+
+#[test]
+fn stored_results_that_a_budget_has_cut_short_pass_no_gate() {
+    let project = Project::new();
+    let explore = "explore s.toml --seeds 0..20";
+    project.expect(0, &format!("{explore} --save-baseline base.json"));
+    project.store(
+        "all.json",
+        &format!("{explore} --baseline base.json --json"),
+    );
+    project.expect(0, "merge all.json");
+
+    let mut results: Value = serde_json::from_str(&project.read("all.json")).unwrap();
+    results["wanted"] = Value::from(40);
+    results["parts"][0]["end"] = Value::from(40);
+    write(project.0.path(), "half.json", &results.to_string());
+    let errors = project.expect(1, "merge half.json");
+    assert!(errors.contains("did not pass its baseline"), "{errors}");
+    let errors = project.expect(1, "compare all.json half.json --tolerance 10%");
+    assert!(errors.contains("lacks shards or seeds"), "{errors}");
 }
 
 #[test]

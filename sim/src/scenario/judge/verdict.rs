@@ -3,7 +3,7 @@
 use super::evidence::Evidence;
 use crate::check::{Finding, Violation};
 use crate::scenario::format::model::Model;
-use crate::scenario::report::Report;
+use crate::scenario::report::{ALSO_VIOLATED, Report, Wrong};
 use crate::{Failure, World};
 
 /// The key of the standard checks among the verdicts.
@@ -81,6 +81,17 @@ impl Model {
     }
 }
 
+#[cfg(feature = "internal")]
+impl Report {
+    /// Fails a run for a reason outside its scenario, unless it has failed already. Its requirements keep their results.
+    pub fn overrule(&mut self, wrong: Wrong) {
+        if self.failure.is_none() {
+            self.set(Self::VERDICTS, COMPLETE, 1);
+            self.failure = Some(wrong);
+        }
+    }
+}
+
 /// Returns the earliest violation, followed by the later ones.
 fn violations(world: &World, all: &[Evidence]) -> Option<Failure> {
     let violations = all
@@ -98,7 +109,7 @@ fn violations(world: &World, all: &[Evidence]) -> Option<Failure> {
     ) in later
     {
         let at = at.as_nanos() as f64 / 1e9;
-        found += &format!(". Also violated, at {at:.3} s: {expected}: {more}");
+        found += &format!("{ALSO_VIOLATED}, at {at:.3} s: {expected}: {more}");
     }
     world.set_symptom(first.symptom);
     Some(Failure {
