@@ -225,6 +225,9 @@ struct Side {
     failed: u64,
     /// Whether it is a stored result that was interrupted, or lacks shards or seeds.
     incomplete: bool,
+    /// The first kept scenario that has failed again.
+    #[serde(skip)]
+    kept_failure: Option<String>,
     numbers: Numbers,
     /// The mean count of each fault per seed, for results that have no distributions.
     #[serde(skip)]
@@ -249,6 +252,7 @@ impl Side {
             incomplete: runs < results.wanted
                 || !results.unfinished.is_empty()
                 || !results.missing().is_empty(),
+            kept_failure: results.kept_failures.first().cloned(),
             means: partly.then(|| results.faults.iter().map(mean).collect()),
             numbers: results.numbers,
         }
@@ -260,6 +264,8 @@ impl Side {
                 "{name}: {} of {} runs failed",
                 self.failed, self.runs
             ))
+        } else if let Some(kept) = &self.kept_failure {
+            Some(format!("{name}: {kept}"))
         } else if self.incomplete && must_be_complete {
             Some(format!("{name} was interrupted, or lacks shards or seeds"))
         } else {

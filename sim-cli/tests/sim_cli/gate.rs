@@ -351,6 +351,17 @@ fn stored_results_that_a_budget_has_cut_short_pass_no_gate() {
 }
 
 #[test]
+fn stored_results_with_a_kept_failure_pass_no_comparison() {
+    let project = Project::new();
+    project.store("all.json", "explore s.toml --seeds 0..20 --json");
+    let mut results: Value = serde_json::from_str(&project.read("all.json")).unwrap();
+    results["kept_failures"] = Value::from(vec!["old.toml still fails"]);
+    write(project.0.path(), "kept.json", &results.to_string());
+    let errors = project.expect(1, "compare all.json kept.json --tolerance 10%");
+    assert!(errors.contains("old.toml still fails"), "{errors}");
+}
+
+#[test]
 fn lost_responses_fail_the_gate_without_a_fault_or_an_expectation() {
     let project = Project::new();
     let queries = "lasts = '35s'\ncluster = { nodes = 4, joined = true }\nwork = [{ every = '1s', query = {} }]";

@@ -117,6 +117,15 @@ fn each_expectation_has_its_verdict_and_the_earliest_violation_comes_first() {
 }
 
 #[test]
+fn a_run_that_is_stopped_keeps_the_violations_that_it_has_seen() {
+    let keys = "expect = { delivered_to_all_within = '50ms', no_false_failure = true }";
+    let trial = Trial::parse(&format!("{FAR}\n{keys}")).unwrap();
+    let report = trial.run_watched(0, &mut |progress| progress.passed.as_secs() < 20);
+    assert!(report.stopped, "{report}");
+    assert!(found(&report).contains("did not deliver"), "{report}");
+}
+
+#[test]
 fn all_work_is_measured_without_a_fault_or_an_expectation() {
     let work = "work = [
         { every = '5s', query = {} }, { every = '5s', state = {} }, { every = '5s', message.payload = 20000 },

@@ -33,7 +33,8 @@ impl Model {
         for (what, count) in world.excuse_counts() {
             report.set(Report::EXCUSES, &what, count);
         }
-        if report.stopped && !has_failed {
+        let is_violated = all.iter().any(|one| one.account.violation.is_some());
+        if report.stopped && !has_failed && !is_violated {
             return;
         }
         all.extend(self.convergence_evidence(world, report, ending.unconverged, is_complete));
