@@ -170,10 +170,14 @@ impl Schedule {
 
     /// Returns the hosts that have succeeded and are no longer well.
     fn relapsed(&self, view: &View) -> Vec<(usize, String)> {
+        let trouble = |host: &Host| match view.get(&host.name) {
+            Some(sight) => sight.trouble.clone(),
+            None => Some("it has left".to_owned()),
+        };
         let hosts = self.hosts.iter().enumerate();
         hosts
             .filter(|(_, host)| host.status.stage == Stage::Succeeded)
-            .filter_map(|(index, host)| Some((index, view.get(&host.name)?.trouble.clone()?)))
+            .filter_map(|(index, host)| Some((index, trouble(host)?)))
             .collect()
     }
 
@@ -260,3 +264,6 @@ impl Schedule {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;

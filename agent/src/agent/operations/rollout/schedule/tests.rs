@@ -1,0 +1,33 @@
+//! Single decisions of the schedule.
+
+use super::*;
+use crate::agent::operations::rollout::plan::BatchSize;
+
+/// Returns a schedule whose hosts are at these stages, and a view in which all are well.
+fn site(stages: &[Stage], batch: BatchSize) -> (Schedule, View) {
+    let host = |(index, &stage): (usize, &Stage)| {
+        Host::new(format!("n{index}"), String::new(), Status::new(stage, ""))
+    };
+    let hosts = Vec::from_iter(stages.iter().enumerate().map(host));
+    let view = View::from_iter(hosts.iter().map(|it| (it.name.clone(), Sight::default())));
+    let options = Options {
+        batch,
+        ..Options::default()
+    };
+    (Schedule::new(hosts, options), view)
+}
+
+const AFTER_CANARY: [Stage; 3] = [Stage::Succeeded, Stage::Waiting, Stage::Waiting];
+
+#[test]
+fn a_host_that_leaves_after_its_turn_holds_back_the_next_batch_and_then_fails() {
+    let (mut schedule, mut view) = site(&AFTER_CANARY, BatchSize::Count(2));
+    view.remove("n0");
+    assert_eq!(
+        schedule.advance(&view, Duration::ZERO),
+        Next::Wait(Some("n0 to recover: it has left".to_owned()))
+    );
+    let later = Options::default().turn.wait;
+    assert_eq!(schedule.advance(&view, later), Next::End(Ending::Failures));
+    assert_eq!(schedule.hosts[0].status.stage, Stage::Unhealthy);
+}
