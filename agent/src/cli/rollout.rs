@@ -2,6 +2,7 @@
 
 mod report;
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -69,7 +70,8 @@ pub(super) struct Rollout {
     /// Only list the members, and whether they can take part
     #[arg(long)]
     dry_run: bool,
-    /// Continue this roll-out. Options that are not given keep their values
+    /// Continue this roll-out. Options that are not given keep their values. With -sign, repeat its
+    /// -node, -tag, name and payload
     #[arg(long, value_name = "ID")]
     resume: Option<String>,
     /// Show how far each member of this roll-out has come
@@ -109,11 +111,15 @@ impl Run for Rollout {
             Some(step) => step,
             None => self.earlier_step(&client).await?,
         };
+        if action == rollout::RESUME && self.sign.has_key() {
+            self.confirm(&step)?;
+        }
         let mut request = self.request(action, &step);
         if action != rollout::STATUS {
             request.signature = self.signature(&client, &step).await?;
         }
-        follow(&client, &request, Report::new(step, action, format)).await
+        let report = Report::new(step, action, format, self.sign.has_key());
+        follow(&client, &request, report).await
     }
 }
 
@@ -126,7 +132,17 @@ impl Rollout {
         match (self.list, &self.resume, &self.status, self.dry_run) {
             (false, None, None, false) => Ok(Some(rollout::START)),
             (false, None, None, true) => Ok(Some(rollout::CHECK)),
-            _ if selects => usage("-resume, -status and -list take no name, -node, -tag or -by."),
+            (false, Some(_), None, false) if self.sign.has_key() => {
+                if self.args.is_empty() || self.by.is_some() {
+                    return usage(
+                        "-resume with -sign needs the roll-out's name, payload, -node and -tag again, and no -by.",
+                    );
+                }
+                Ok(Some(rollout::RESUME))
+            }
+            _ if selects => usage(
+                "-status, -list and -resume without -sign take no name, -node, -tag or -by.",
+            ),
             (true, None, None, false) => Ok(None),
             (false, Some(_), None, false) => Ok(Some(rollout::RESUME)),
             (false, None, Some(_), false) => Ok(Some(rollout::STATUS)),
@@ -160,6 +176,26 @@ impl Rollout {
             nodes: found.nodes,
             tags: found.tags,
         })
+    }
+
+    /// Fails unless the arguments describe the stored step. That comes from a cluster key, which has no signature.
+    fn confirm(&self, stored: &Step) -> Result<(), Failure> {
+        let given = self.new_step()?;
+        let nodes = |step: &Step| BTreeSet::from_iter(step.nodes.iter().cloned());
+        for (what, is_equal) in [
+            ("name", given.name == stored.name),
+            ("payload", given.payload == stored.payload),
+            ("-node", nodes(&given) == nodes(stored)),
+            ("-tag", given.tags == stored.tags),
+        ] {
+            if !is_equal {
+                let id = &stored.id;
+                return Err(Failure::Message(format!(
+                    "Error: nothing was signed: the roll-out {id} has another {what} than this command"
+                )));
+            }
+        }
+        Ok(())
     }
 
     fn request(&self, action: &str, step: &Step) -> RolloutRequest {

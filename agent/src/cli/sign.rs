@@ -18,6 +18,11 @@ pub(super) struct Sign {
 }
 
 impl Sign {
+    /// Returns whether a key was given.
+    pub(super) const fn has_key(&self) -> bool {
+        self.sign.is_some()
+    }
+
     /// Returns the payload to send, signed if a key was given.
     pub(super) async fn payload(
         &self,

@@ -353,6 +353,23 @@ fn a_protected_handler_needs_a_signature_and_a_read_only_token_starts_nothing() 
         format!("installing v2 for {id} alice\n")
     );
 
+    // A resumed roll-out is signed only as the operator states it.
+    let resume = format!("-resume={id} {}", sign("alice"));
+    for (given, instead, error) in [
+        (" deploy v2", "", "needs the roll-out's name"),
+        (" deploy v2", " other v2", "has another name"),
+        (" deploy v2", " deploy v3", "has another payload"),
+        ("-node=w1", "-node=w2", "has another -node"),
+        ("-node=w1", "-node=w1 -tag=role=web", "has another -tag"),
+    ] {
+        let args = resume.replace(given, instead);
+        let args = Vec::from_iter(args.split(' '));
+        let output = site.lb.run(Which::Ours, "rollout", &args);
+        let said = stdout(&output) + &stderr(&output);
+        assert!(!output.status.success() && said.contains(error), "{said}");
+    }
+    rollout(&site.lb, &resume, "succeeded", "succeeded");
+
     let read = |args: &[&str]| {
         let args = [&["-rpc-auth=read-token"], args].concat();
         stdout(&host.run(Which::Ours, "rollout", &args))

@@ -19,17 +19,19 @@ pub(super) struct Report {
     step: Step,
     action: &'static str,
     format: Format,
+    is_signed: bool,
     /// The hosts in the order of the plan, and when each reached its state.
     hosts: Vec<(RolloutHost, Instant)>,
     indices: BTreeMap<String, usize>,
 }
 
 impl Report {
-    pub(super) const fn new(step: Step, action: &'static str, format: Format) -> Self {
+    pub(super) const fn new(step: Step, action: &'static str, format: Format, is_signed: bool) -> Self {
         Self {
             step,
             action,
             format,
+            is_signed,
             hosts: Vec::new(),
             indices: BTreeMap::new(),
         }
@@ -163,9 +165,13 @@ impl Report {
                 0 => String::new(),
                 count => format!(" -stop-after {}", count + 1),
             };
+            let again = match self.is_signed {
+                true => ", with the same -sign, -cluster, -node, -tag, name and payload",
+                false => "",
+            };
             let id = &self.step.id;
             self.note(&format!(
-                "To continue, on any member: serf rollout -resume {id}{despite}"
+                "To continue, on any member: serf rollout -resume {id}{despite}{again}"
             ));
         }
     }
