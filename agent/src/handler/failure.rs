@@ -15,8 +15,8 @@ use crate::system::secrets;
 use crate::system::sync::lock;
 use crate::text;
 
-/// Starts the payload of a report.
-pub(crate) const REQUEST_PREFIX: &[u8] = b"serf:failed\n";
+/// Starts the payload of a report, after the prefix of all requests between agents.
+pub(crate) const REQUEST_PREFIX: &[u8] = b"failed\n";
 
 /// The first release whose agents take direct requests.
 const SINCE: [u32; 3] = [0, 1, 6];
@@ -58,7 +58,7 @@ pub(super) async fn report(node: &Handle, query: &Query, failure: &str, output: 
         query: query.key,
         text: text.chars().take(MAX_CHARS).collect(),
     };
-    let mut payload = REQUEST_PREFIX.to_vec();
+    let mut payload = [Handle::AGENT_REQUEST_PREFIX, REQUEST_PREFIX].concat();
     serde_json::to_writer(&mut payload, &report).expect("plain data has a JSON form");
     // Without it, the sender still learns that there is no response.
     let _ = node.request(sender.name(), &payload, TIMEOUT).await;

@@ -8,6 +8,7 @@ use serf_core::{Outcome, Request, StreamFailure};
 
 use super::Handle;
 use crate::api::error::{CallError, RequestError, SendError};
+use crate::api::events::{AGENT_REQUEST_PREFIX, Events};
 use crate::command::owner::Accepted;
 use crate::command::{Call, Kind, Message, Reply};
 
@@ -52,6 +53,9 @@ impl Handle {
     /// once. Requests and replies have the transport and the limits of [`send`](Self::send). The timeout
     /// includes any wait for a slot. While the oldest waiting request has used half of its timeout, the newest gets
     /// the next slot.
+    ///
+    /// Payloads that begin with the bytes `b"\xff\x00serf-agent\x00\x9d\xc1\x7e"` are reserved for the `serf` agent, and
+    /// no subscription receives them.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -150,21 +154,16 @@ impl Handle {
         Ok(self.invoke(command).await?.map(drop)?)
     }
 
-    /// Refuses a request that is not meant for this application. The requester gets the same error as from a
-    /// node that has no subscription to requests, and does not wait for its timeout.
-    ///
-    /// # Errors
-    /// Fails as [`reply`](Self::reply) does.
-    pub async fn refuse(&self, request: &Request) -> Result<(), CallError> {
-        let request = request.clone();
-        let command = |caller: Reply<_>| {
-            Kind::with_owner(move |owner, now| {
-                let sent = owner.node().reply(&request, None, now);
-                owner.accepted(Accepted::Exchange { bytes: 0 });
-                caller.send(sent);
-            })
-        };
-        Ok(self.invoke(command).await?.map(drop)?)
+    /// Starts the payload of each request that one `serf` agent sends to another.
+    #[doc(hidden)]
+    pub const AGENT_REQUEST_PREFIX: &[u8] = AGENT_REQUEST_PREFIX;
+
+    /// Subscribes to the requests of agents, which every other node refuses. From then on, this node refuses all
+    /// other requests. Only for the `serf` agent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn agent_requests(&self) -> Events {
+        self.shared.subscriptions.select_agent_requests()
     }
 
     async fn send_direct(

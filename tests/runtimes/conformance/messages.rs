@@ -143,6 +143,11 @@ pub async fn a_request_gets_its_reply_or_an_error_with_the_cause<R: Runtime>() {
     );
 
     let mut requests = server.subscribe([EventFilter::Requests]);
+    // An application never receives the requests of agents.
+    assert_eq!(
+        request(b"\xff\x00serf-agent\x00\x9d\xc1\x7efailed\n", Duration::MAX).await,
+        unanswered(StreamFailure::NoHandler)
+    );
     let brief = Duration::from_millis(50);
     assert_eq!(
         request(b"", brief).await,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serf_core::{Event, Member, Request};
-use serf_tokio::EventFilter;
+use serf_tokio::Handle;
 use tokio::sync::Semaphore;
 
 use super::rollout;
@@ -13,14 +13,14 @@ use crate::handler::failure;
 /// The requests that are answered at once. Further ones wait in the node's queue.
 const MAX_IN_PROGRESS: usize = 64;
 
-/// Returns whether a member's release knows these requests. It may still be an embedded node.
+/// Returns whether a member's release knows these requests. An embedded node still refuses them.
 pub(super) fn takes_requests(member: &Member) -> bool {
     failure::is_known_to(member)
 }
 
 /// Subscribes at once, and returns the task that answers requests until the node stops.
 pub(crate) fn serve(agent: Arc<Agent>) -> impl Future<Output = ()> {
-    let mut requests = agent.handle.subscribe([EventFilter::Requests]);
+    let mut requests = agent.handle.agent_requests();
     let permits = Arc::new(Semaphore::new(MAX_IN_PROGRESS));
     async move {
         while let Some(event) = requests.next().await {
@@ -37,7 +37,8 @@ pub(crate) fn serve(agent: Arc<Agent>) -> impl Future<Output = ()> {
 }
 
 async fn answer(agent: &Arc<Agent>, request: &Request) {
-    let payload = &request.payload;
+    let payload = request.payload.strip_prefix(Handle::AGENT_REQUEST_PREFIX);
+    let payload = payload.unwrap_or_default();
     let reply = if let Some(json) = payload.strip_prefix(rollout::REQUEST_PREFIX) {
         agent.answer_coordinator(&request.from, json).await
     } else if let Some(json) = payload.strip_prefix(failure::REQUEST_PREFIX) {
@@ -46,9 +47,6 @@ async fn answer(agent: &Arc<Agent>, request: &Request) {
     } else {
         None
     };
-    // Fails only if the requester has gone.
-    let _ = match reply {
-        Some(reply) => agent.handle.reply(request, &reply).await,
-        None => agent.handle.refuse(request).await,
-    };
+    // A request that this release cannot read gets an empty reply. This fails only if the requester has gone.
+    let _ = agent.handle.reply(request, &reply.unwrap_or_default()).await;
 }

@@ -27,6 +27,9 @@ pub use self::sharing::Sharing;
 use self::subscription::Subscription;
 use crate::threads::lock;
 
+/// Starts the requests between agents. It is not valid UTF-8, so that no application has it by chance.
+pub(crate) const AGENT_REQUEST_PREFIX: &[u8] = b"\xff\x00serf-agent\x00\x9d\xc1\x7e";
+
 /// An event subscription, returned by [`Handle::subscribe`](crate::Handle::subscribe).
 ///
 /// A subscriber receives every event since it subscribed, in order. If it falls behind by more than
@@ -120,6 +123,8 @@ struct Queues {
     driver: Option<Waker>,
     /// The time of the driver's last wake-up. A subscriber may be on a thread that cannot read the node's clock.
     now: Instant,
+    /// Whether the node takes the requests of agents instead of those of applications.
+    is_agent: bool,
     closed: bool,
 }
 
@@ -174,6 +179,11 @@ impl Subscriptions {
 
     pub(crate) fn select(&self, filters: Vec<EventFilter>) -> Events {
         self.share(filters, Sharing::in_turn(1)).remove(0)
+    }
+
+    pub(crate) fn select_agent_requests(&self) -> Events {
+        lock(&self.0).is_agent = true;
+        self.select(vec![EventFilter::Requests])
     }
 
     pub(crate) fn share(&self, filters: Vec<EventFilter>, sharing: Sharing) -> Vec<Events> {

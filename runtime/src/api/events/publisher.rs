@@ -6,7 +6,7 @@ use std::task::Waker;
 use serf_core::{Event, Instant, MessageIntake, Request};
 
 use super::requests::Unread;
-use super::{EventFilter, Shared};
+use super::{AGENT_REQUEST_PREFIX, EventFilter, Shared};
 use crate::threads::lock;
 
 /// Feeds the subscribers. When it is dropped, they receive what is left and then `None`.
@@ -65,6 +65,10 @@ impl Publisher {
     pub(crate) fn offer(&mut self, request: &Request, now: Instant) -> Result<(), Unserved> {
         let mut queues = lock(&self.shared);
         queues.now = now;
+        // Agents and applications never receive each other's requests.
+        if request.payload.starts_with(AGENT_REQUEST_PREFIX) != queues.is_agent {
+            return Err(Unserved::NoHandler);
+        }
         let subscriptions = queues.subscriptions.values_mut();
         let chosen: Vec<_> = subscriptions
             .filter(|it| it.selects(&EventFilter::Requests))

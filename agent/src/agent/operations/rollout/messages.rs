@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serf_core::Tags;
 use serf_tokio::Handle;
 
-/// Starts the payload of each request.
-pub(in crate::agent) const REQUEST_PREFIX: &[u8] = b"serf:rollout\n";
+/// Starts the payload of each request, after the prefix of all requests between agents.
+pub(in crate::agent) const REQUEST_PREFIX: &[u8] = b"rollout\n";
 
 /// The least number of usable instances, by service.
 pub(super) type Minimums = BTreeMap<String, usize>;
@@ -214,7 +214,7 @@ impl Call {
         member: &str,
         timeout: Duration,
     ) -> Result<Reply, String> {
-        let mut payload = REQUEST_PREFIX.to_vec();
+        let mut payload = [Handle::AGENT_REQUEST_PREFIX, REQUEST_PREFIX].concat();
         serde_json::to_writer(&mut payload, self).expect("plain data has a JSON form");
         let reply = node.request(member, &payload, timeout).await;
         let reply = reply.map_err(|error| error.to_string())?;
