@@ -277,24 +277,14 @@ fn a_host_that_restarts_is_reported_and_never_runs_the_step_again() {
         command.wait_for("w1: restarted");
         assert_eq!(health(&first).contains("rollout-drain"), has_snapshot);
 
-        let resume = format!("-resume={id}");
-        if has_snapshot {
-            rollout(&site.lb, &resume, "failed", "restarted waiting");
-            rollout(
-                &site.lb,
-                &format!("{resume} -stop-after=2"),
-                "failed",
-                "restarted succeeded",
-            );
-        } else {
-            rollout(&site.lb, &resume, "refused", "excluded waiting");
-            rollout(
-                &site.lb,
-                &format!("{resume} -skip-unable"),
-                "succeeded",
-                "excluded succeeded",
-            );
+        let mut resume = format!("-resume={id}");
+        if !has_snapshot {
+            rollout(&site.lb, &resume, "refused", "restarted waiting");
+            resume += " -skip-unable";
         }
+        rollout(&site.lb, &resume, "failed", "restarted waiting");
+        resume += " -stop-after=2";
+        rollout(&site.lb, &resume, "failed", "restarted succeeded");
         assert_eq!(site.runs(), ["w1 v2", "w2 v2"]);
     });
 }
@@ -308,6 +298,7 @@ fn a_host_that_is_cut_off_is_reported_and_a_step_can_time_out() {
     assert_eq!(command.exit_code(), Some(1));
     let line = command.wait_for("w1: unreachable");
     assert!(line.contains("its result is not known"), "{line}");
+    command.wait_for(" -stop-after 2");
     site.let_go();
 
     site.files.write("hold-w2", "");

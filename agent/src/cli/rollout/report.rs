@@ -159,8 +159,10 @@ impl Report {
             is_active(host) || matches!(&*host.state, "waiting" | "skipped" | "unreachable")
         });
         if has_stopped && !open.is_empty() {
-            let lasting =
-                self.names(|it| matches!(&*it.state, "failed" | "unhealthy" | "restarted"));
+            // A resumed roll-out tries skipped hosts again. These may have run the step.
+            let lasting = self.names(|it| {
+                matches!(&*it.state, "failed" | "unhealthy" | "restarted" | "unreachable")
+            });
             let despite = match lasting.len() {
                 0 => String::new(),
                 count => format!(" -stop-after {}", count + 1),

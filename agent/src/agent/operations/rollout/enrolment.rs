@@ -65,15 +65,9 @@ impl Agent {
             attempt,
             purpose,
         };
-        let mut hosts = self.survey_hosts(&plan, call).await?;
-        for host in &mut hosts {
-            if host.status.stage == Stage::Unreachable {
-                host.status.stage = Stage::Excluded;
-            }
-            host.is_doubtful = purpose == Purpose::Resume && host.status.stage == Stage::Excluded;
-        }
+        let hosts = self.survey_hosts(&plan, call).await?;
         progress.hosts(&hosts).await;
-        let is_able = |host: &&Host| host.status.stage != Stage::Excluded;
+        let is_able = |host: &&Host| !host.is_unable;
         let (able, unable): (Vec<_>, Vec<_>) = hosts.iter().partition(is_able);
         let mut ready = check_hosts(&able, &unable, request.skip_unable);
         if purpose == Purpose::Check {
@@ -162,21 +156,27 @@ impl Agent {
         let obstacle = |name: &str| obstacle(members.get(name).copied());
         let names = plan.hosts.iter().map(|(name, _)| name.clone());
         let asked = names.filter(|name| obstacle(name).is_none()).collect();
-        let is_enrolment = matches!(call, Call::Enrol { .. });
+        let enrolment = match &call {
+            Call::Enrol { purpose, .. } => Some(*purpose),
+            _ => None,
+        };
         let mut replies = self.ask_all(asked, call).await;
         let host = |(name, zone): &(String, String)| {
-            let status = match replies.remove(name) {
+            let reply = replies.remove(name);
+            let has_status = matches!(reply, Some(Ok(Reply::Status(_))));
+            let status = match reply {
                 Some(Ok(Reply::Status(status))) => status,
-                Some(Ok(Reply::Forgotten)) if !is_enrolment => Status::forgotten(),
-                Some(Ok(Reply::Forgotten)) => {
-                    Status::new(Stage::Excluded, Status::forgotten().detail)
-                }
+                Some(Ok(Reply::Forgotten)) => Status::forgotten(),
                 Some(Ok(Reply::Refused(why))) => Status::new(Stage::Excluded, why),
                 Some(Ok(_)) => Status::new(Stage::Excluded, "its reply makes no sense"),
                 Some(Err(why)) => Status::new(Stage::Unreachable, why),
                 None => Status::new(Stage::Unreachable, obstacle(name).unwrap_or_default()),
             };
-            Host::new(name.clone(), zone.clone(), status)
+            let mut host = Host::new(name.clone(), zone.clone(), status);
+            if !has_status && let Some(purpose) = enrolment {
+                host.set_aside(purpose);
+            }
+            host
         };
         Ok(plan.hosts.iter().map(host).collect())
     }

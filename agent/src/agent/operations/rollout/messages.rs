@@ -137,7 +137,7 @@ pub(super) enum Stage {
     Restarted,
     /// Its turn has ended before the step. A resumed roll-out tries again.
     Skipped,
-    /// It does not answer the coordinator.
+    /// It does not answer the coordinator, or refuses a resumed roll-out.
     Unreachable,
     /// It cannot take part.
     Excluded,

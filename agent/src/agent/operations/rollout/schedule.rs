@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::messages::{Reply, Stage, Status};
+use super::messages::{Purpose, Reply, Stage, Status};
 use super::plan::Options;
 use super::view::{Sight, View};
 use crate::text::list;
@@ -16,8 +16,8 @@ pub(super) struct Host {
     /// Its value of the tag by which the roll-out proceeds.
     pub(super) zone: String,
     pub(super) status: Status,
-    /// It may be taking its turn for an earlier coordinator, so its instances do not count.
-    pub(super) is_doubtful: bool,
+    /// Its enrolment has failed.
+    pub(super) is_unable: bool,
     /// Since when it has not answered during its turn.
     silent_since: Option<Duration>,
 }
@@ -28,9 +28,19 @@ impl Host {
             name,
             zone,
             status,
-            is_doubtful: false,
+            is_unable: false,
             silent_since: None,
         }
+    }
+
+    /// Records that its enrolment has failed. In a resumed roll-out it may have run the step, so it is a failure.
+    pub(super) fn set_aside(&mut self, purpose: Purpose) {
+        self.is_unable = true;
+        self.status.stage = match (purpose, self.status.stage) {
+            (Purpose::Resume, Stage::Restarted) => Stage::Restarted,
+            (Purpose::Resume, _) => Stage::Unreachable,
+            (Purpose::Start | Purpose::Check, _) => Stage::Excluded,
+        };
     }
 }
 
@@ -230,7 +240,7 @@ impl Schedule {
     /// noticed yet.
     fn usable<'v>(&self, view: &'v View) -> BTreeMap<&'v str, usize> {
         let hosts = self.hosts.iter();
-        let unsure = hosts.filter(|host| host.is_doubtful || host.status.stage.is_failure());
+        let unsure = hosts.filter(|host| host.status.stage.is_failure());
         let unsure = BTreeSet::from_iter(unsure.map(|host| &host.name));
         let mut usable = BTreeMap::new();
         for (name, sight) in view {

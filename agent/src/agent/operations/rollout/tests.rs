@@ -156,12 +156,16 @@ impl World {
             let is_away = self.is_away(index);
             let ledger = &mut self.machines[index].ledger;
             let reply = (!is_away).then(|| ledger.enrol(&step(ID), None, number, purpose, 0));
+            let is_enrolled = matches!(reply, Some(Reply::Status(_)));
             let status = match reply {
                 Some(Reply::Status(status)) => status,
-                _ => Status::new(Stage::Excluded, ""),
+                Some(Reply::Forgotten) => Status::forgotten(),
+                _ => Status::new(Stage::Unreachable, ""),
             };
             let mut host = Host::new(name(index), self.zone(index).to_string(), status);
-            host.is_doubtful = host.status.stage == Stage::Excluded;
+            if !is_enrolled {
+                host.set_aside(purpose);
+            }
             hosts.push(host);
         }
         let schedule = Schedule::new(hosts, self.options.clone());
@@ -296,6 +300,7 @@ fn under_faults_no_step_runs_twice_and_the_report_is_true() {
             stages.insert(stage.as_str());
             assert!(stage != Stage::Succeeded || machine.has_succeeded);
             assert!(stage != Stage::Failed || machine.is_step_failing);
+            assert!(stage != Stage::Excluded || machine.runs == 0);
             assert!(stage != Stage::Waiting || ending != Ending::Finished);
             // A host ends its drain without a coordinator, unless its step went wrong.
             let went_wrong = matches!(machine.stage(), Some(Stage::Failed | Stage::Restarted));
@@ -308,7 +313,6 @@ fn under_faults_no_step_runs_twice_and_the_report_is_true() {
         "restarted",
         "unreachable",
         "unhealthy",
-        "excluded",
     ] {
         assert!(stages.contains(stage), "no host was {stage}");
     }

@@ -31,3 +31,17 @@ fn a_host_that_leaves_after_its_turn_holds_back_the_next_batch_and_then_fails() 
     assert_eq!(schedule.advance(&view, later), Next::End(Ending::Failures));
     assert_eq!(schedule.hosts[0].status.stage, Stage::Unhealthy);
 }
+
+#[test]
+fn a_host_that_cannot_be_enrolled_is_a_failure_only_if_it_may_have_run_the_step() {
+    for stage in [Stage::Unreachable, Stage::Restarted, Stage::Excluded] {
+        for (purpose, next) in [
+            (Purpose::Start, Next::Start(vec![1])),
+            (Purpose::Resume, Next::End(Ending::Failures)),
+        ] {
+            let (mut schedule, view) = site(&[stage, Stage::Waiting], BatchSize::Count(1));
+            schedule.hosts[0].set_aside(purpose);
+            assert_eq!(schedule.advance(&view, Duration::ZERO), next);
+        }
+    }
+}
