@@ -156,7 +156,7 @@ impl Coordinator {
         self.batches += 1;
         let hosts = &self.schedule.hosts;
         let succeeded = self.schedule.count(|stage| stage == Stage::Succeeded);
-        let title = match succeeded < self.header.options.canary {
+        let title = match self.schedule.missing_canaries() > 0 {
             true => "Canary".to_owned(),
             false => format!("Batch {}", self.batches),
         };

@@ -186,6 +186,8 @@ pub(super) struct Status {
     pub(super) millis: u64,
     /// Whether a roll-out has the host drained.
     pub(super) drained: bool,
+    /// Whether an operator's drain has excused its checks, so that its success proves nothing.
+    pub(super) excused: bool,
 }
 
 impl Status {

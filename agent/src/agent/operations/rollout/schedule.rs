@@ -224,10 +224,15 @@ impl Schedule {
         }
     }
 
-    /// Batches stay as small as the canary until that many hosts have succeeded.
+    /// Returns how many more hosts must succeed, with checks that were not excused, before batches grow.
+    pub(super) fn missing_canaries(&self) -> usize {
+        let statuses = self.hosts.iter().map(|host| &host.status);
+        let proven = statuses.filter(|it| it.stage == Stage::Succeeded && !it.excused);
+        self.options.canary.saturating_sub(proven.count())
+    }
+
     fn batch_size(&self) -> usize {
-        let succeeded = self.count(|stage| stage == Stage::Succeeded);
-        match self.options.canary.saturating_sub(succeeded) {
+        match self.missing_canaries() {
             0 => {
                 let members = self.count(|stage| stage != Stage::Excluded);
                 self.options.batch.of(members)

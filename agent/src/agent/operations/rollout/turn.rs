@@ -204,6 +204,9 @@ impl Turn {
             }
         }
         let was_drained = own_drain(&self.agent).is_some();
+        let unproven = services.unproven_since(began, &self.record.services, |_| false);
+        let has_operators_drain = !was_drained && services.host_drain().is_some();
+        self.record.status.excused = has_operators_drain || unproven.is_some();
         self.restore().await;
         // The next batch must not go before balancers have this host back.
         if (was_drained || !self.record.services.is_empty())

@@ -45,3 +45,12 @@ fn a_host_that_cannot_be_enrolled_is_a_failure_only_if_it_may_have_run_the_step(
         }
     }
 }
+
+#[test]
+fn a_host_whose_checks_are_excused_is_no_canary() {
+    for (excused, batch) in [(false, vec![1, 2]), (true, vec![1])] {
+        let (mut schedule, view) = site(&AFTER_CANARY, BatchSize::Percent(100));
+        schedule.hosts[0].status.excused = excused;
+        assert_eq!(schedule.advance(&view, Duration::ZERO), Next::Start(batch));
+    }
+}
