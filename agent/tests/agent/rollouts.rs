@@ -204,11 +204,11 @@ fn members_that_cannot_take_part_and_impossible_minimums_are_named_first() {
     hosts[1].run(
         Which::Ours,
         "service",
-        &["-out-all", "-reason=repair", "-wait"],
+        &["-out-all", "-reason=roll-out repair", "-wait"],
     );
     let args = "-skip-unable -drain -grace=0s -min=1 -wait=8s deploy v2";
     rollout(&site.lb, args, "blocked", "waiting succeeded excluded");
-    crate::registration::wait_for(&site.lb, "web", "out", "repair");
+    crate::registration::wait_for(&site.lb, "web", "out", "roll-out repair");
     assert_eq!(site.runs(), ["w2 v2"]);
 }
 

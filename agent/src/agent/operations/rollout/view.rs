@@ -6,8 +6,9 @@ use serf_core::Status;
 
 use crate::cluster::catalogue::{Directory, Host, State};
 
-/// Starts the reason of each drain that a roll-out has made. Any other drain is an operator's.
-pub(super) const DRAIN_PREFIX: &str = "roll-out ";
+/// Starts the reason of each drain that a roll-out has made. Any other drain is an operator's, so this is
+/// nothing that a person would write.
+pub(super) const DRAIN_PREFIX: &str = "[serf:rollout] ";
 
 /// The members that have not left, by name.
 pub(super) type View = BTreeMap<String, Sight>;
