@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::messages::{Purpose, Reply, Stage, Status, Step, TurnOptions};
+use super::plan::MAX_DURATION;
 use crate::security::signing::Signed;
 
 /// The records that are kept. A roll-out whose record is gone cannot run here.
@@ -111,7 +112,13 @@ impl Ledger {
         if record.status.stage != Stage::Waiting {
             return Ok(false);
         }
-        record.options = options.clone();
+        // These come from another member, and are added to instants.
+        record.options = TurnOptions {
+            grace: options.grace.min(MAX_DURATION),
+            timeout: options.timeout.map(|it| it.min(MAX_DURATION)),
+            wait: options.wait.min(MAX_DURATION),
+            ..options.clone()
+        };
         record.status = match other {
             _ if now >= record.enrolled_until => {
                 Status::new(Stage::Skipped, "its enrolment has ended")

@@ -16,7 +16,7 @@ const MAX_NAME_BYTES: usize = 256;
 const MAX_PAYLOAD_BYTES: usize = 8 << 10;
 
 /// The limit of every duration. An enrolment lasts no longer.
-const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
+pub(super) const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
 
 /// The size of the batches after the canary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,11 +39,12 @@ impl BatchSize {
         }
     }
 
-    /// Returns the number of hosts. A percentage is rounded down, to at least one.
+    /// Returns the number of hosts. A percentage is rounded down, to at least one. A stored size may be
+    /// out of range.
     pub(super) fn of(self, members: usize) -> usize {
         match self {
-            Self::Count(count) => count,
-            Self::Percent(percent) => (members * percent / 100).max(1),
+            Self::Count(count) => count.max(1),
+            Self::Percent(percent) => (members * percent.min(100) / 100).max(1),
         }
     }
 }

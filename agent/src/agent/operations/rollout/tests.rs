@@ -10,7 +10,7 @@ use fastrand::Rng;
 
 use super::ledger::Ledger;
 use super::messages::{Purpose, Reply, Stage, Status, Step, TurnOptions};
-use super::plan::{BatchSize, Options};
+use super::plan::{BatchSize, MAX_DURATION, Options};
 use super::schedule::{Ending, Host, Next, Schedule};
 use super::view::{Rank, Sight, View};
 
@@ -365,4 +365,18 @@ fn a_host_starts_only_for_the_latest_enrolment_while_it_lasts() {
     assert_eq!(ledger.start(ID, 3, &options, 0), Ok(true));
     let other = ledger.enrol(&step("r2"), None, 4, Purpose::Start, 0);
     assert!(matches!(other, Reply::Refused(_)), "{other:?}");
+}
+
+#[test]
+fn a_host_limits_the_durations_that_it_receives() {
+    let lasting = |time: Duration| TurnOptions {
+        grace: time,
+        timeout: Some(time),
+        wait: time,
+        ..TurnOptions::default()
+    };
+    let mut ledger = Ledger::default();
+    ledger.enrol(&step(ID), None, 1, Purpose::Start, 0);
+    assert_eq!(ledger.start(ID, 1, &lasting(Duration::MAX), 0), Ok(true));
+    assert_eq!(ledger.get(ID).unwrap().options, lasting(MAX_DURATION));
 }

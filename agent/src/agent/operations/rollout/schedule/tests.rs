@@ -54,3 +54,14 @@ fn a_host_whose_checks_are_excused_is_no_canary() {
         assert_eq!(schedule.advance(&view, Duration::ZERO), Next::Start(batch));
     }
 }
+
+#[test]
+fn a_stored_batch_size_that_is_out_of_range_is_limited() {
+    for (size, batch) in [
+        (BatchSize::Count(0), vec![1]),
+        (BatchSize::Percent(usize::MAX), vec![1, 2]),
+    ] {
+        let (mut schedule, view) = site(&AFTER_CANARY, size);
+        assert_eq!(schedule.advance(&view, Duration::ZERO), Next::Start(batch));
+    }
+}
