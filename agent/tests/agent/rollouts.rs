@@ -73,7 +73,6 @@ impl Site {
             "-rpc-addr",
             &self.lb.rpc_addr,
             "-tag=role=web",
-            "-drain",
             "-grace=0s",
         ];
         let command = Process::start(Which::Ours, &[&common, args, &["deploy", "v2"]].concat());
@@ -145,8 +144,9 @@ fn a_bad_release_stops_at_the_canary_and_a_good_one_repairs_it_zone_by_zone() {
     assert!(health(&hosts[0]).contains("rollout-drain: "));
 
     // The check's last result is from before the step, and proves nothing.
-    let args = format!("{DRAINED} -wait=8s deploy sick");
-    rollout(&site.lb, &args, "failed", "unhealthy waiting waiting");
+    // A short wait would also limit a drain, so no roll-out of these tests has both.
+    let args = "-tag=role=web -min=2 -batch=100% -wait=8s deploy sick";
+    rollout(&site.lb, args, "failed", "unhealthy waiting waiting");
 
     let args = format!("{DRAINED} -by=zone deploy v2");
     rollout(
@@ -206,17 +206,19 @@ fn members_that_cannot_take_part_and_impossible_minimums_are_named_first() {
         "service",
         &["-out-all", "-reason=roll-out repair", "-wait"],
     );
-    let args = "-skip-unable -drain -grace=0s -min=1 -wait=8s deploy v2";
+    let args = "-skip-unable -min=1 -wait=8s deploy v2";
     rollout(&site.lb, args, "blocked", "waiting succeeded excluded");
+    let args = "-node=w2 -drain -grace=0s deploy v3";
+    rollout(&site.lb, args, "succeeded", "succeeded");
     crate::registration::wait_for(&site.lb, "web", "out", "roll-out repair");
-    assert_eq!(site.runs(), ["w2 v2"]);
+    assert_eq!(site.runs(), ["w2 v2", "w2 v3"]);
 }
 
 #[test]
 fn a_host_finishes_without_its_coordinator_and_another_member_resumes() {
     let mut site = Site::new();
     let hosts = site.hosts([("w1", &[]), ("w2", &[])]);
-    let (mut command, id) = site.held(&[]);
+    let (mut command, id) = site.held(&["-drain"]);
     let resume = format!("-resume={id}");
     eventually("the roll-out's keys", || {
         let listed = stdout(&hosts[1].run(Which::Ours, "rollout", &["-list"]));
@@ -246,7 +248,7 @@ fn a_host_finishes_without_its_coordinator_and_another_member_resumes() {
 fn an_interrupted_command_starts_no_further_host() {
     let site = Site::new();
     let hosts = site.hosts([("w1", &[]), ("w2", &[])]);
-    let (mut command, id) = site.held(&[]);
+    let (mut command, id) = site.held(&["-drain"]);
     command.signal("INT");
     assert_eq!(command.exit_code(), Some(1));
     command.wait_for("These finish their turn on their own");
@@ -268,7 +270,7 @@ fn a_host_that_restarts_is_reported_and_never_runs_the_step_again() {
         let snapshot = format!("-snapshot={}", site.files.path("snapshot"));
         let more = &[snapshot.as_str()][..usize::from(has_snapshot)];
         let [first, _second] = site.hosts([("w1", more), ("w2", &[])]);
-        let (mut command, id) = site.held(&[]);
+        let (mut command, id) = site.held(&["-drain"]);
         let ip = first.ip;
         drop(first);
         site.let_go();
