@@ -4,6 +4,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 
 use serde_json::{Value, json};
+use serf_tokio::{EventFilter, Options};
 
 use crate::containers::start;
 use crate::http::ask;
@@ -392,5 +393,25 @@ fn a_query_says_how_a_handler_has_failed() {
     assert!(
         said.contains("from two: no handler produced a response"),
         "{said}"
+    );
+}
+
+#[tokio::test]
+async fn an_embedded_node_that_takes_requests_cannot_take_part() {
+    let agent = start("a", &[]);
+    let options = Options::new("node").bind(format!("{}:7946", fresh_ip()));
+    let (node, _events) = serf_tokio::bind_with_events(options).await.unwrap();
+    // A request that reached this subscription would time out.
+    let _requests = node.subscribe([EventFilter::Requests]);
+    node.join(&[agent.ip.to_string()]).await.unwrap();
+    let report = tokio::task::spawn_blocking(move || {
+        agent.wait_for_members(&[("a", "alive"), ("node", "alive")]);
+        rollout(&agent, "-node=node deploy", "refused", "excluded")
+    });
+    let report = report.await.unwrap();
+    let detail = report["hosts"][0]["detail"].as_str().unwrap();
+    assert!(
+        detail.contains("does not handle requests"),
+        "{detail}"
     );
 }
