@@ -140,9 +140,9 @@ impl Rollout {
                 }
                 Ok(Some(rollout::RESUME))
             }
-            _ if selects => usage(
-                "-status, -list and -resume without -sign take no name, -node, -tag or -by.",
-            ),
+            _ if selects => {
+                usage("-status, -list and -resume without -sign take no name, -node, -tag or -by.")
+            }
             (true, None, None, false) => Ok(None),
             (false, Some(_), None, false) => Ok(Some(rollout::RESUME)),
             (false, None, Some(_), false) => Ok(Some(rollout::STATUS)),

@@ -410,8 +410,5 @@ async fn an_embedded_node_that_takes_requests_cannot_take_part() {
     });
     let report = report.await.unwrap();
     let detail = report["hosts"][0]["detail"].as_str().unwrap();
-    assert!(
-        detail.contains("does not handle requests"),
-        "{detail}"
-    );
+    assert!(detail.contains("does not handle requests"), "{detail}");
 }

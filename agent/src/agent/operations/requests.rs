@@ -48,5 +48,8 @@ async fn answer(agent: &Arc<Agent>, request: &Request) {
         None
     };
     // A request that this release cannot read gets an empty reply. This fails only if the requester has gone.
-    let _ = agent.handle.reply(request, &reply.unwrap_or_default()).await;
+    let _ = agent
+        .handle
+        .reply(request, &reply.unwrap_or_default())
+        .await;
 }

@@ -26,7 +26,12 @@ pub(super) struct Report {
 }
 
 impl Report {
-    pub(super) const fn new(step: Step, action: &'static str, format: Format, is_signed: bool) -> Self {
+    pub(super) const fn new(
+        step: Step,
+        action: &'static str,
+        format: Format,
+        is_signed: bool,
+    ) -> Self {
         Self {
             step,
             action,
@@ -161,7 +166,10 @@ impl Report {
         if has_stopped && !open.is_empty() {
             // A resumed roll-out tries skipped hosts again. These may have run the step.
             let lasting = self.names(|it| {
-                matches!(&*it.state, "failed" | "unhealthy" | "restarted" | "unreachable")
+                matches!(
+                    &*it.state,
+                    "failed" | "unhealthy" | "restarted" | "unreachable"
+                )
             });
             let despite = match lasting.len() {
                 0 => String::new(),

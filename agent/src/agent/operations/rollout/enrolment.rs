@@ -282,7 +282,10 @@ mod tests {
         let at = |stage| [Host::new("a".into(), String::new(), Status::new(stage, ""))];
         let succeeded = at(Stage::Succeeded);
         assert!(has_finished_alone(rollout::INTERRUPTED, &succeeded));
-        assert!(!has_finished_alone(rollout::INTERRUPTED, &at(Stage::Waiting)));
+        assert!(!has_finished_alone(
+            rollout::INTERRUPTED,
+            &at(Stage::Waiting)
+        ));
         assert!(!has_finished_alone(rollout::FAILED, &succeeded));
         assert!(!has_finished_alone(rollout::RUNNING, &succeeded));
     }
