@@ -4,6 +4,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 
 use serde_json::{Value, json};
+use serf_tokio::{EventFilter, Options};
 
 use crate::containers::start;
 use crate::http::ask;
@@ -73,7 +74,6 @@ impl Site {
             "-rpc-addr",
             &self.lb.rpc_addr,
             "-tag=role=web",
-            "-drain",
             "-grace=0s",
         ];
         let command = Process::start(Which::Ours, &[&common, args, &["deploy", "v2"]].concat());
@@ -145,8 +145,9 @@ fn a_bad_release_stops_at_the_canary_and_a_good_one_repairs_it_zone_by_zone() {
     assert!(health(&hosts[0]).contains("rollout-drain: "));
 
     // The check's last result is from before the step, and proves nothing.
-    let args = format!("{DRAINED} -wait=8s deploy sick");
-    rollout(&site.lb, &args, "failed", "unhealthy waiting waiting");
+    // A short wait would also limit a drain, so no roll-out of these tests has both.
+    let args = "-tag=role=web -min=2 -batch=100% -wait=8s deploy sick";
+    rollout(&site.lb, args, "failed", "unhealthy waiting waiting");
 
     let args = format!("{DRAINED} -by=zone deploy v2");
     rollout(
@@ -204,19 +205,21 @@ fn members_that_cannot_take_part_and_impossible_minimums_are_named_first() {
     hosts[1].run(
         Which::Ours,
         "service",
-        &["-out-all", "-reason=repair", "-wait"],
+        &["-out-all", "-reason=roll-out repair", "-wait"],
     );
-    let args = "-skip-unable -drain -grace=0s -min=1 -wait=8s deploy v2";
+    let args = "-skip-unable -min=1 -wait=8s deploy v2";
     rollout(&site.lb, args, "blocked", "waiting succeeded excluded");
-    crate::registration::wait_for(&site.lb, "web", "out", "repair");
-    assert_eq!(site.runs(), ["w2 v2"]);
+    let args = "-node=w2 -drain -grace=0s deploy v3";
+    rollout(&site.lb, args, "succeeded", "succeeded");
+    crate::registration::wait_for(&site.lb, "web", "out", "roll-out repair");
+    assert_eq!(site.runs(), ["w2 v2", "w2 v3"]);
 }
 
 #[test]
 fn a_host_finishes_without_its_coordinator_and_another_member_resumes() {
     let mut site = Site::new();
     let hosts = site.hosts([("w1", &[]), ("w2", &[])]);
-    let (mut command, id) = site.held(&[]);
+    let (mut command, id) = site.held(&["-drain"]);
     let resume = format!("-resume={id}");
     eventually("the roll-out's keys", || {
         let listed = stdout(&hosts[1].run(Which::Ours, "rollout", &["-list"]));
@@ -246,7 +249,7 @@ fn a_host_finishes_without_its_coordinator_and_another_member_resumes() {
 fn an_interrupted_command_starts_no_further_host() {
     let site = Site::new();
     let hosts = site.hosts([("w1", &[]), ("w2", &[])]);
-    let (mut command, id) = site.held(&[]);
+    let (mut command, id) = site.held(&["-drain"]);
     command.signal("INT");
     assert_eq!(command.exit_code(), Some(1));
     command.wait_for("These finish their turn on their own");
@@ -268,7 +271,7 @@ fn a_host_that_restarts_is_reported_and_never_runs_the_step_again() {
         let snapshot = format!("-snapshot={}", site.files.path("snapshot"));
         let more = &[snapshot.as_str()][..usize::from(has_snapshot)];
         let [first, _second] = site.hosts([("w1", more), ("w2", &[])]);
-        let (mut command, id) = site.held(&[]);
+        let (mut command, id) = site.held(&["-drain"]);
         let ip = first.ip;
         drop(first);
         site.let_go();
@@ -277,24 +280,14 @@ fn a_host_that_restarts_is_reported_and_never_runs_the_step_again() {
         command.wait_for("w1: restarted");
         assert_eq!(health(&first).contains("rollout-drain"), has_snapshot);
 
-        let resume = format!("-resume={id}");
-        if has_snapshot {
-            rollout(&site.lb, &resume, "failed", "restarted waiting");
-            rollout(
-                &site.lb,
-                &format!("{resume} -stop-after=2"),
-                "failed",
-                "restarted succeeded",
-            );
-        } else {
-            rollout(&site.lb, &resume, "refused", "excluded waiting");
-            rollout(
-                &site.lb,
-                &format!("{resume} -skip-unable"),
-                "succeeded",
-                "excluded succeeded",
-            );
+        let mut resume = format!("-resume={id}");
+        if !has_snapshot {
+            rollout(&site.lb, &resume, "refused", "restarted waiting");
+            resume += " -skip-unable";
         }
+        rollout(&site.lb, &resume, "failed", "restarted waiting");
+        resume += " -stop-after=2";
+        rollout(&site.lb, &resume, "failed", "restarted succeeded");
         assert_eq!(site.runs(), ["w1 v2", "w2 v2"]);
     });
 }
@@ -308,6 +301,7 @@ fn a_host_that_is_cut_off_is_reported_and_a_step_can_time_out() {
     assert_eq!(command.exit_code(), Some(1));
     let line = command.wait_for("w1: unreachable");
     assert!(line.contains("its result is not known"), "{line}");
+    command.wait_for(" -stop-after 2");
     site.let_go();
 
     site.files.write("hold-w2", "");
@@ -353,6 +347,23 @@ fn a_protected_handler_needs_a_signature_and_a_read_only_token_starts_nothing() 
         format!("installing v2 for {id} alice\n")
     );
 
+    // A resumed roll-out is signed only as the operator states it.
+    let resume = format!("-resume={id} {}", sign("alice"));
+    for (given, instead, error) in [
+        (" deploy v2", "", "needs the roll-out's name"),
+        (" deploy v2", " other v2", "has another name"),
+        (" deploy v2", " deploy v3", "has another payload"),
+        ("-node=w1", "-node=w2", "has another -node"),
+        ("-node=w1", "-node=w1 -tag=role=web", "has another -tag"),
+    ] {
+        let args = resume.replace(given, instead);
+        let args = Vec::from_iter(args.split(' '));
+        let output = site.lb.run(Which::Ours, "rollout", &args);
+        let said = stdout(&output) + &stderr(&output);
+        assert!(!output.status.success() && said.contains(error), "{said}");
+    }
+    rollout(&site.lb, &resume, "succeeded", "succeeded");
+
     let read = |args: &[&str]| {
         let args = [&["-rpc-auth=read-token"], args].concat();
         stdout(&host.run(Which::Ours, "rollout", &args))
@@ -383,4 +394,21 @@ fn a_query_says_how_a_handler_has_failed() {
         said.contains("from two: no handler produced a response"),
         "{said}"
     );
+}
+
+#[tokio::test]
+async fn an_embedded_node_that_takes_requests_cannot_take_part() {
+    let agent = start("a", &[]);
+    let options = Options::new("node").bind(format!("{}:7946", fresh_ip()));
+    let (node, _events) = serf_tokio::bind_with_events(options).await.unwrap();
+    // A request that reached this subscription would time out.
+    let _requests = node.subscribe([EventFilter::Requests]);
+    node.join(&[agent.ip.to_string()]).await.unwrap();
+    let report = tokio::task::spawn_blocking(move || {
+        agent.wait_for_members(&[("a", "alive"), ("node", "alive")]);
+        rollout(&agent, "-node=node deploy", "refused", "excluded")
+    });
+    let report = report.await.unwrap();
+    let detail = report["hosts"][0]["detail"].as_str().unwrap();
+    assert!(detail.contains("does not handle requests"), "{detail}");
 }

@@ -65,15 +65,9 @@ impl Agent {
             attempt,
             purpose,
         };
-        let mut hosts = self.survey_hosts(&plan, call).await?;
-        for host in &mut hosts {
-            if host.status.stage == Stage::Unreachable {
-                host.status.stage = Stage::Excluded;
-            }
-            host.is_doubtful = purpose == Purpose::Resume && host.status.stage == Stage::Excluded;
-        }
+        let hosts = self.survey_hosts(&plan, call).await?;
         progress.hosts(&hosts).await;
-        let is_able = |host: &&Host| host.status.stage != Stage::Excluded;
+        let is_able = |host: &&Host| !host.is_unable;
         let (able, unable): (Vec<_>, Vec<_>) = hosts.iter().partition(is_able);
         let mut ready = check_hosts(&able, &unable, request.skip_unable);
         if purpose == Purpose::Check {
@@ -148,8 +142,7 @@ impl Agent {
         let hosts = self.survey_hosts(&plan, call).await?;
         progress.hosts(&hosts).await;
         self.settle(&mut header).await;
-        // The last hosts may have finished after their coordinator had gone.
-        if hosts.iter().all(|it| it.status.stage == Stage::Succeeded) {
+        if has_finished_alone(&header.result, &hosts) {
             rollout::SUCCEEDED.clone_into(&mut header.result);
         }
         Ok((header.result, tally(&hosts)))
@@ -162,21 +155,27 @@ impl Agent {
         let obstacle = |name: &str| obstacle(members.get(name).copied());
         let names = plan.hosts.iter().map(|(name, _)| name.clone());
         let asked = names.filter(|name| obstacle(name).is_none()).collect();
-        let is_enrolment = matches!(call, Call::Enrol { .. });
+        let enrolment = match &call {
+            Call::Enrol { purpose, .. } => Some(*purpose),
+            _ => None,
+        };
         let mut replies = self.ask_all(asked, call).await;
         let host = |(name, zone): &(String, String)| {
-            let status = match replies.remove(name) {
+            let reply = replies.remove(name);
+            let has_status = matches!(reply, Some(Ok(Reply::Status(_))));
+            let status = match reply {
                 Some(Ok(Reply::Status(status))) => status,
-                Some(Ok(Reply::Forgotten)) if !is_enrolment => Status::forgotten(),
-                Some(Ok(Reply::Forgotten)) => {
-                    Status::new(Stage::Excluded, Status::forgotten().detail)
-                }
+                Some(Ok(Reply::Forgotten)) => Status::forgotten(),
                 Some(Ok(Reply::Refused(why))) => Status::new(Stage::Excluded, why),
                 Some(Ok(_)) => Status::new(Stage::Excluded, "its reply makes no sense"),
                 Some(Err(why)) => Status::new(Stage::Unreachable, why),
                 None => Status::new(Stage::Unreachable, obstacle(name).unwrap_or_default()),
             };
-            Host::new(name.clone(), zone.clone(), status)
+            let mut host = Host::new(name.clone(), zone.clone(), status);
+            if !has_status && let Some(purpose) = enrolment {
+                host.set_aside(purpose);
+            }
+            host
         };
         Ok(plan.hosts.iter().map(host).collect())
     }
@@ -231,6 +230,12 @@ pub(super) fn obstacle(member: Option<&Member>) -> Option<String> {
     }
 }
 
+/// Returns whether the last hosts have succeeded after their coordinator had gone. Any other result stands,
+/// because a host does not know of its own relapse.
+fn has_finished_alone(result: &str, hosts: &[Host]) -> bool {
+    result == rollout::INTERRUPTED && hosts.iter().all(|it| it.status.stage == Stage::Succeeded)
+}
+
 fn check_hosts(able: &[&Host], unable: &[&Host], skips_unable: bool) -> Result<(), String> {
     let names = list(&Vec::from_iter(unable.iter().map(|host| &host.name)));
     if able.is_empty() {
@@ -265,5 +270,23 @@ impl<'a> Claim<'a> {
 impl Drop for Claim<'_> {
     fn drop(&mut self) {
         lock(&self.agent.rollouts.coordinated).remove(&self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_interrupted_rollout_succeeds_afterwards() {
+        let at = |stage| [Host::new("a".into(), String::new(), Status::new(stage, ""))];
+        let succeeded = at(Stage::Succeeded);
+        assert!(has_finished_alone(rollout::INTERRUPTED, &succeeded));
+        assert!(!has_finished_alone(
+            rollout::INTERRUPTED,
+            &at(Stage::Waiting)
+        ));
+        assert!(!has_finished_alone(rollout::FAILED, &succeeded));
+        assert!(!has_finished_alone(rollout::RUNNING, &succeeded));
     }
 }

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serf_core::Tags;
 use serf_tokio::Handle;
 
-/// Starts the payload of each request.
-pub(in crate::agent) const REQUEST_PREFIX: &[u8] = b"serf:rollout\n";
+/// Starts the payload of each request, after the prefix of all requests between agents.
+pub(in crate::agent) const REQUEST_PREFIX: &[u8] = b"rollout\n";
 
 /// The least number of usable instances, by service.
 pub(super) type Minimums = BTreeMap<String, usize>;
@@ -137,7 +137,7 @@ pub(super) enum Stage {
     Restarted,
     /// Its turn has ended before the step. A resumed roll-out tries again.
     Skipped,
-    /// It does not answer the coordinator.
+    /// It does not answer the coordinator, or refuses a resumed roll-out.
     Unreachable,
     /// It cannot take part.
     Excluded,
@@ -186,6 +186,8 @@ pub(super) struct Status {
     pub(super) millis: u64,
     /// Whether a roll-out has the host drained.
     pub(super) drained: bool,
+    /// Whether an operator's drain has excused its checks, so that its success proves nothing.
+    pub(super) excused: bool,
 }
 
 impl Status {
@@ -214,7 +216,7 @@ impl Call {
         member: &str,
         timeout: Duration,
     ) -> Result<Reply, String> {
-        let mut payload = REQUEST_PREFIX.to_vec();
+        let mut payload = [Handle::AGENT_REQUEST_PREFIX, REQUEST_PREFIX].concat();
         serde_json::to_writer(&mut payload, self).expect("plain data has a JSON form");
         let reply = node.request(member, &payload, timeout).await;
         let reply = reply.map_err(|error| error.to_string())?;

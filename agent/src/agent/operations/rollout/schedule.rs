@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::messages::{Reply, Stage, Status};
+use super::messages::{Purpose, Reply, Stage, Status};
 use super::plan::Options;
 use super::view::{Sight, View};
 use crate::text::list;
@@ -16,8 +16,8 @@ pub(super) struct Host {
     /// Its value of the tag by which the roll-out proceeds.
     pub(super) zone: String,
     pub(super) status: Status,
-    /// It may be taking its turn for an earlier coordinator, so its instances do not count.
-    pub(super) is_doubtful: bool,
+    /// Its enrolment has failed.
+    pub(super) is_unable: bool,
     /// Since when it has not answered during its turn.
     silent_since: Option<Duration>,
 }
@@ -28,9 +28,19 @@ impl Host {
             name,
             zone,
             status,
-            is_doubtful: false,
+            is_unable: false,
             silent_since: None,
         }
+    }
+
+    /// Records that its enrolment has failed. In a resumed roll-out it may have run the step, so it is a failure.
+    pub(super) fn set_aside(&mut self, purpose: Purpose) {
+        self.is_unable = true;
+        self.status.stage = match (purpose, self.status.stage) {
+            (Purpose::Resume, Stage::Restarted) => Stage::Restarted,
+            (Purpose::Resume, _) => Stage::Unreachable,
+            (Purpose::Start | Purpose::Check, _) => Stage::Excluded,
+        };
     }
 }
 
@@ -170,10 +180,14 @@ impl Schedule {
 
     /// Returns the hosts that have succeeded and are no longer well.
     fn relapsed(&self, view: &View) -> Vec<(usize, String)> {
+        let trouble = |host: &Host| match view.get(&host.name) {
+            Some(sight) => sight.trouble.clone(),
+            None => Some("it has left".to_owned()),
+        };
         let hosts = self.hosts.iter().enumerate();
         hosts
             .filter(|(_, host)| host.status.stage == Stage::Succeeded)
-            .filter_map(|(index, host)| Some((index, view.get(&host.name)?.trouble.clone()?)))
+            .filter_map(|(index, host)| Some((index, trouble(host)?)))
             .collect()
     }
 
@@ -210,10 +224,15 @@ impl Schedule {
         }
     }
 
-    /// Batches stay as small as the canary until that many hosts have succeeded.
+    /// Returns how many more hosts must succeed, with checks that were not excused, before batches grow.
+    pub(super) fn missing_canaries(&self) -> usize {
+        let statuses = self.hosts.iter().map(|host| &host.status);
+        let proven = statuses.filter(|it| it.stage == Stage::Succeeded && !it.excused);
+        self.options.canary.saturating_sub(proven.count())
+    }
+
     fn batch_size(&self) -> usize {
-        let succeeded = self.count(|stage| stage == Stage::Succeeded);
-        match self.options.canary.saturating_sub(succeeded) {
+        match self.missing_canaries() {
             0 => {
                 let members = self.count(|stage| stage != Stage::Excluded);
                 self.options.batch.of(members)
@@ -226,7 +245,7 @@ impl Schedule {
     /// noticed yet.
     fn usable<'v>(&self, view: &'v View) -> BTreeMap<&'v str, usize> {
         let hosts = self.hosts.iter();
-        let unsure = hosts.filter(|host| host.is_doubtful || host.status.stage.is_failure());
+        let unsure = hosts.filter(|host| host.status.stage.is_failure());
         let unsure = BTreeSet::from_iter(unsure.map(|host| &host.name));
         let mut usable = BTreeMap::new();
         for (name, sight) in view {
@@ -260,3 +279,6 @@ impl Schedule {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;
