@@ -58,7 +58,7 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
         format!("{no_repair} cluster.joined=true config.lifeguard_suspicion=false");
     #[rustfmt::skip]
     let rows = [
-        ("s05-rolling-deploy", &*no_verification, "no healthy, reachable member"),
+        ("s05-rolling-deploy", &*no_verification, VIEWS),
         ("dead-process", "config.refusal_timeout=0s", "crashes are noticed within"),
         ("zone-rejected", "fault.0.partition.side=1 expect.taken_for_failed=0", FAILURES),
         ("s09-no-datagrams", "config.stream_ping=false", "no healthy, reachable member"),
@@ -98,14 +98,6 @@ fn random_scenarios_pass() {
         let report = Trial::draw(seed, None).run(seed);
         assert!(report.held(), "{report}");
     }
-}
-
-#[test]
-fn an_update_of_a_member_that_most_nodes_list_at_its_former_address_may_spread_slowly() {
-    let seed = 72_001_107;
-    let report =
-        Trial::draw(seed, None).run_watched(seed, &mut |progress| progress.passed.as_secs() < 105);
-    assert_eq!(report.failure, None);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serf_core::{Instant, Member, Node, Status};
 
 use crate::check::{Check, Tally, Verdict};
 use crate::rows::grown;
-use crate::world::{Duty, Excuse, Truth, World};
+use crate::world::{Duty, Truth, World};
 
 /// Checks that all [views](crate::check::Views) are correct once the world has been
 /// [healed](World::healed_since) for the [settling time](crate::check::settling_time), and stay so.
@@ -77,8 +77,7 @@ const MAX_VIEWS: usize = 8;
 /// update.
 ///
 /// It skips worlds that use the memberlist wire format or a `retransmit_mult` of 1. It also ignores
-/// whether a member has failed, which each node verifies itself, and a member that most nodes
-/// still list at its former address.
+/// whether a member has failed, which each node verifies itself.
 #[derive(Debug, Clone, Default)]
 pub struct Differences {
     /// Each node's member checksum, and when it last changed.
@@ -96,28 +95,12 @@ fn missed_update(world: &World, ahead: &Node, behind: &Node) -> Option<Member> {
         };
         let current = member.status() == Status::Alive && !member.suspected();
         let host = world.host_of(member).filter(|_| current);
-        let is_missed = host.is_some_and(|index| {
+        host.is_some_and(|index| {
             let host = &world.hosts[index];
             // A node that does not list a stopped member at all has the better view.
             !host.refused && behind.member(member.name()).map_or(host.is_up(), outdated)
-        });
-        is_missed
-            && !world.excuses(
-                Duty::Difference,
-                is_disputed(world, member).then_some(Excuse::Moved),
-            )
+        })
     })
-}
-
-/// Returns `true` if most nodes list a member at another address. They pass on no update of it, so a node may need many
-/// probes to meet one of the few that have it.
-fn is_disputed(world: &World, member: &Member) -> bool {
-    let held = world
-        .nodes()
-        .filter_map(|(_, node)| node.member(member.name()));
-    let elsewhere =
-        held.filter(|held| held.status() == Status::Alive && held.addr() != member.addr());
-    2 * elsewhere.count() > world.nodes().count()
 }
 
 impl Check for Differences {
