@@ -111,7 +111,8 @@ impl RoundTrips {
         let is_region = |&column: &usize| {
             let name = plain(header.cell(column));
             let belongs = |row: &Row| {
-                plain(row.cell(label)) == name || row.cell(column).starts_with(char::is_numeric)
+                let digits = row.cell(column).trim_start_matches(['-', '+', '.', ',']);
+                plain(row.cell(label)) == name || digits.starts_with(char::is_numeric)
             };
             column != label && !name.is_empty() && sheet.rows.iter().any(belongs)
         };
