@@ -172,4 +172,4 @@ fn a_recorded_run_repeats_action_by_action() {
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 
-const EXPECTED: u64 = 0xa1e2_49a3_d9ae_d3b4;
+const EXPECTED: u64 = 0xe715_a929_66da_66eb;

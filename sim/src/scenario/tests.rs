@@ -504,22 +504,21 @@ fn oversized_payloads_are_rejected() {
 }
 
 #[test]
-fn a_run_that_ends_early_has_its_numbers() {
-    let text = format!(
-        "{BASE}[[fault]]\nat = \"5s\"\ncrash.nodes = 3\n[expect]\nconverged_within = \"10ms\"\n\
-         no_false_failure = true"
-    );
-    let report = Scenario::parse(&text).expect("it is valid").run(1);
-    assert!(
-        report.failure.is_some() && report.simulated < 60.0,
-        "{report}"
-    );
-    assert!(report.bytes_per_node_per_second > 10.0, "{report}");
-    let numbers = report.numbers();
-    let names: std::collections::BTreeSet<&String> = numbers.iter().map(|it| &it.0).collect();
-    assert_eq!(
-        names.len(),
-        numbers.len(),
-        "each stands there once: {numbers:?}"
-    );
+fn a_failed_run_has_its_numbers_and_ends_early_unless_another_verdict_is_open() {
+    for (other, ends_early) in [("", true), ("no_false_failure = true", false)] {
+        let text = format!(
+            "{BASE}[[fault]]\nat = \"5s\"\ncrash.nodes = 3\n[expect]\nconverged_within = \"10ms\"\n{other}"
+        );
+        let report = Scenario::parse(&text).expect("it is valid").run(1);
+        assert!(report.failure.is_some(), "{report}");
+        assert_eq!(report.simulated < 60.0, ends_early, "{report}");
+        assert!(report.bytes_per_node_per_second > 10.0, "{report}");
+        let numbers = report.numbers();
+        let names: std::collections::BTreeSet<&String> = numbers.iter().map(|it| &it.0).collect();
+        assert_eq!(
+            names.len(),
+            numbers.len(),
+            "each stands there once: {numbers:?}"
+        );
+    }
 }
