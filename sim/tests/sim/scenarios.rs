@@ -58,7 +58,7 @@ fn built_in_scenarios_fail_without_what_they_rely_on() {
         format!("{no_repair} cluster.joined=true config.lifeguard_suspicion=false");
     #[rustfmt::skip]
     let rows = [
-        ("s05-rolling-deploy", &*no_verification, VIEWS),
+        ("s05-rolling-deploy", &*no_verification, "no healthy, reachable member"),
         ("dead-process", "config.refusal_timeout=0s", "crashes are noticed within"),
         ("zone-rejected", "fault.0.partition.side=1 expect.taken_for_failed=0", FAILURES),
         ("s09-no-datagrams", "config.stream_ping=false", "no healthy, reachable member"),
