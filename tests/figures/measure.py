@@ -39,6 +39,7 @@ UNTIMED = {
     "broadcast-under-load",
     "healing-over-a-slow-link",
     "a-flood",
+    "overload",
     "crash-detection",
     "false-failures",
     "beside-the-model-of-hashicorps-serf",
