@@ -265,6 +265,19 @@ fn an_interrupted_command_starts_no_further_host() {
 }
 
 #[test]
+fn the_status_of_an_interrupted_rollout_is_no_success_although_every_host_has_succeeded() {
+    let site = Site::new();
+    let hosts = site.hosts([("w1", &[])]);
+    let (command, id) = site.held(&["-drain"]);
+    command.signal("INT");
+    site.lb.process.wait_for("interrupted: its client has gone");
+    site.let_go();
+    hosts[0].process.wait_for("of 'deploy': succeeded");
+    let status = format!("-status={id}");
+    rollout(&site.lb, &status, "interrupted", "succeeded");
+}
+
+#[test]
 fn a_host_that_restarts_is_reported_and_never_runs_the_step_again() {
     crate::support::concurrently([true, false], |has_snapshot| {
         let site = Site::new();

@@ -142,9 +142,7 @@ impl Agent {
         let hosts = self.survey_hosts(&plan, call).await?;
         progress.hosts(&hosts).await;
         self.settle(&mut header).await;
-        if has_finished_alone(&header.result, &hosts) {
-            rollout::SUCCEEDED.clone_into(&mut header.result);
-        }
+        // The hosts do not decide the result, because a host does not know of its own relapse.
         Ok((header.result, tally(&hosts)))
     }
 
@@ -230,12 +228,6 @@ pub(super) fn obstacle(member: Option<&Member>) -> Option<String> {
     }
 }
 
-/// Returns whether the last hosts have succeeded after their coordinator had gone. Any other result stands,
-/// because a host does not know of its own relapse.
-fn has_finished_alone(result: &str, hosts: &[Host]) -> bool {
-    result == rollout::INTERRUPTED && hosts.iter().all(|it| it.status.stage == Stage::Succeeded)
-}
-
 fn check_hosts(able: &[&Host], unable: &[&Host], skips_unable: bool) -> Result<(), String> {
     let names = list(&Vec::from_iter(unable.iter().map(|host| &host.name)));
     if able.is_empty() {
@@ -270,23 +262,5 @@ impl<'a> Claim<'a> {
 impl Drop for Claim<'_> {
     fn drop(&mut self) {
         lock(&self.agent.rollouts.coordinated).remove(&self.id);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_an_interrupted_rollout_succeeds_afterwards() {
-        let at = |stage| [Host::new("a".into(), String::new(), Status::new(stage, ""))];
-        let succeeded = at(Stage::Succeeded);
-        assert!(has_finished_alone(rollout::INTERRUPTED, &succeeded));
-        assert!(!has_finished_alone(
-            rollout::INTERRUPTED,
-            &at(Stage::Waiting)
-        ));
-        assert!(!has_finished_alone(rollout::FAILED, &succeeded));
-        assert!(!has_finished_alone(rollout::RUNNING, &succeeded));
     }
 }
