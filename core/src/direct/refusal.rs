@@ -55,7 +55,7 @@ impl Direct {
         }
     }
 
-    /// Asks a restarted member about the requests that it has acknowledged. The news of a restart can arrive after
+    /// Asks a restarted member about the requests that it has acknowledged. Its announcement can arrive after
     /// the new run has accepted some, so they cannot all be failed.
     pub(crate) fn on_restart(&mut self, member: &Profile, links: &mut Broadcast, cx: &mut Cx) {
         let own = cx.name.clone();
