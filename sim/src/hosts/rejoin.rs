@@ -47,7 +47,9 @@ impl Hosts {
         for other in (0..self.len()).filter(|other| *other != node) {
             let available =
                 self[other].is_reading() && !self[other].leaving && !self[other].refused;
-            if !available || !self.are_together(node, other) || !network.connects(node, other) {
+            let is_reachable =
+                || network.connects(node, other) && !network.filters_dial(node, other);
+            if !available || !self.are_together(node, other) || !is_reachable() {
                 continue;
             }
             let (size, total) = self.clusters.size(other);

@@ -1,4 +1,4 @@
-//! Network partitions.
+//! Network partitions and firewalls.
 
 use super::links::Paths;
 
@@ -27,6 +27,8 @@ pub struct Cut {
     pub(super) paths: Paths,
     pub(super) traffic: Traffic,
     pub(super) refuse: bool,
+    /// Whether the nodes of `paths.from` can still dial, and open connections carry both directions.
+    is_firewall: bool,
 }
 
 impl Cut {
@@ -43,6 +45,7 @@ impl Cut {
             },
             traffic: Traffic::All,
             refuse: false,
+            is_firewall: false,
         }
     }
 
@@ -54,6 +57,29 @@ impl Cut {
         let mut cut = Self::between(from, to);
         cut.paths.both_ways = false;
         cut
+    }
+
+    /// Creates a firewall that lets only the nodes `inside` dial. A connection then carries both directions,
+    /// and so does one that was open before.
+    ///
+    /// Datagrams are blocked in both directions, unless the cut is [`only`](Self::only) for streams.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// let mut world = serf_sim::World::builder(1).nodes(2).build();
+    /// world.cut(serf_sim::Cut::firewall([0], [1]));
+    /// world.join(0, &[1])?;
+    /// world.run_until_converged(Duration::from_secs(1))?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn firewall(
+        inside: impl IntoIterator<Item = usize>,
+        outside: impl IntoIterator<Item = usize>,
+    ) -> Self {
+        Self {
+            is_firewall: true,
+            ..Self::between(inside, outside)
+        }
     }
 
     /// Restricts the partition to one kind of traffic.
@@ -70,8 +96,18 @@ impl Cut {
         self
     }
 
+    /// Returns `true` if it stops datagrams, or the packets of open streams.
     pub(super) fn stops(&self, from: usize, to: usize, traffic: Traffic) -> bool {
-        self.traffic.includes(traffic) && self.paths.leads(from, to)
+        let is_spared = self.is_firewall && traffic == Traffic::Streams;
+        !is_spared && self.traffic.includes(traffic) && self.paths.leads(from, to)
+    }
+
+    /// Returns `true` if it is a firewall that keeps one node from dialling the other.
+    pub(super) fn filters_dial(&self, from: usize, to: usize) -> bool {
+        self.is_firewall
+            && self.traffic.includes(Traffic::Streams)
+            && self.paths.to.contains(from)
+            && self.paths.from.contains(to)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The network between the hosts: its topology, its faults and the packets in flight.
 //!
 //! - `link`, `links`: the properties of a link, and which link connects two nodes
-//! - `cut`, `neighbours`: partitions; the nodes that can still exchange anything
+//! - `cut`, `neighbours`: partitions and firewalls; the nodes that can still exchange anything
 //! - `medium`: regions, uplinks, bursts of loss and replayed datagrams
 //! - `places`, `interfaces`: latencies from network coordinates; the bandwidth of every host
 //! - `bottleneck`, `packet`: bandwidth that nodes share; the size of a packet on a link and in a buffer
@@ -91,7 +91,7 @@ pub(crate) struct Network {
     pub(crate) buffers: Buffers,
 }
 
-/// What happens to streams from one node to another.
+/// What happens to a new stream from one node to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Passage {
     /// They are delivered.
@@ -348,14 +348,24 @@ impl Network {
     pub(crate) fn connects(&self, one: usize, other: usize) -> bool {
         let both_ways =
             |traffic| self.passes(one, other, traffic) && self.passes(other, one, traffic);
-        both_ways(Traffic::Datagrams) || both_ways(Traffic::Streams)
+        both_ways(Traffic::Datagrams)
+            || both_ways(Traffic::Streams) && self.lets_either_dial(one, other)
+    }
+
+    /// Returns `true` if a firewall keeps one node from dialling the other.
+    pub(crate) fn filters_dial(&self, from: usize, to: usize) -> bool {
+        self.cuts.iter().any(|(_, cut)| cut.filters_dial(from, to))
+    }
+
+    fn lets_either_dial(&self, one: usize, other: usize) -> bool {
+        !self.filters_dial(one, other) || !self.filters_dial(other, one)
     }
 
     pub(crate) fn stream(&self, from: usize, to: usize) -> Passage {
         let mut stops = self
             .cuts
             .iter()
-            .filter(|(_, cut)| cut.stops(from, to, Traffic::Streams))
+            .filter(|(_, cut)| cut.stops(from, to, Traffic::Streams) || cut.filters_dial(from, to))
             .peekable();
         if stops.peek().is_none() {
             Passage::Passes

@@ -42,6 +42,7 @@ impl Network {
         };
         let leads = |from, to| {
             self.passes(from, to, Traffic::All)
+                && !self.filters_dial(from, to)
                 && !self.bottlenecks.has_fault_on((from, to))
                 && is_clean(from, to, Traffic::Datagrams)
                 && is_clean(from, to, Traffic::Streams)
@@ -50,11 +51,12 @@ impl Network {
         leads(one, other) && leads(other, one) && self.usual_round_trip(one, other) <= longest
     }
 
-    /// Returns `true` if datagrams or streams can pass in both directions.
+    /// Returns `true` if datagrams or streams can pass in both directions. One of the two must be able to dial.
     pub(crate) fn are_neighbours(&self, one: usize, other: usize) -> bool {
-        [Traffic::Datagrams, Traffic::Streams]
-            .into_iter()
-            .any(|traffic| self.carries(one, other, traffic) && self.carries(other, one, traffic))
+        let both_ways =
+            |traffic| self.carries(one, other, traffic) && self.carries(other, one, traffic);
+        both_ways(Traffic::Datagrams)
+            || both_ways(Traffic::Streams) && self.lets_either_dial(one, other)
     }
 
     /// Returns `true` if one node can tell another anything. A stream needs both directions for that.

@@ -47,7 +47,8 @@ impl Network {
         let draws = &mut Draws::new(self.seed, from as u32, to as u32, now, nth);
         let mut there = self.direction((from, to), now, draws);
         let back = self.direction((to, from), now, draws);
-        there.is_open &= have_power;
+        let is_dial = matches!(lane.outstanding(), Some(Segment::Dial));
+        there.is_open &= have_power && !(is_dial && self.filters_dial(from, to));
         if !there.is_open {
             match lane.outstanding() {
                 // A firewall answers a dial itself, and lets its own refusal through.

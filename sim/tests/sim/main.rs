@@ -10,6 +10,7 @@ mod detector;
 mod excuses;
 mod expectations;
 mod faults;
+mod firewalls;
 mod gaps;
 mod healing;
 mod host_faults;

@@ -65,6 +65,37 @@ fn a_silent_partition_makes_the_join_time_out() -> Result<(), Failure> {
 }
 
 #[test]
+fn a_firewall_lets_only_the_inside_dial_and_then_carries_both_directions() -> Result<(), Failure> {
+    let inbound = || Cut::firewall([1], [0]);
+    for (cut, failure) in [
+        (Cut::firewall([0], [1]), None),
+        (inbound(), Some(StreamFailure::TimedOut)),
+        (
+            inbound().only(Traffic::Streams),
+            Some(StreamFailure::TimedOut),
+        ),
+        (inbound().refusing(), Some(StreamFailure::Refused)),
+    ] {
+        let mut world = World::builder(4).nodes(2).build();
+        world.cut(cut);
+        assert_eq!(join(&mut world, 1)?.1, Vec::from_iter(failure));
+        assert_eq!(world.views().agree(), failure.is_none());
+        world.heal_all();
+        assert_eq!(join(&mut world, 1)?, (1, vec![]));
+    }
+    Ok(())
+}
+
+#[test]
+fn a_connection_that_was_dialled_before_a_firewall_stays_open() -> Result<(), Failure> {
+    let latency = Latency::Constant(SECOND / 10);
+    let mut world = World::builder(4).nodes(2).latency(latency).build();
+    world.schedule(SECOND / 20, serf_sim::Op::Cut(Cut::firewall([1], [0])));
+    assert_eq!(join(&mut world, 1)?, (1, vec![]));
+    Ok(())
+}
+
+#[test]
 fn a_short_partition_only_delays_the_join() -> Result<(), Failure> {
     let mut world = World::builder(5).nodes(2).build();
     world.cut_for(Cut::between([0], [1]), 4 * SECOND);

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use serf_sim::scenario::model::{Fault, Message, Model, Shape, Work, Writes};
-use serf_sim::scenario::{Event, Flap, Links, Nodes, Query, Share, Span, Times};
+use serf_sim::scenario::model::{Fault, Firewall, Message, Model, Shape, Work, Writes};
+use serf_sim::scenario::{Event, Flap, Links, Nodes, Query, Share, Span, Times, Traffic};
 
-pub(in crate::bench) const NAMES: [&str; 22] = [
+pub(in crate::bench) const NAMES: [&str; 24] = [
     "calm",
     "one-pair",
     "two-racks",
@@ -16,6 +16,8 @@ pub(in crate::bench) const NAMES: [&str; 22] = [
     "one-way",
     "no-udp",
     "no-tcp",
+    "firewall",
+    "firewall-udp",
     "thin-link",
     "flapping",
     "congested",
@@ -94,6 +96,15 @@ impl Case {
             )
         };
         let third = nodes / 3;
+        let firewall = |traffic| Fault {
+            firewall: Some(Firewall {
+                side: Nodes::range(0, third),
+                other: None,
+                traffic,
+                refuse: false,
+            }),
+            ..Fault::default()
+        };
         let few = (nodes / 100).max(1);
         match name {
             "calm" => lasting(Vec::new(), 60),
@@ -106,6 +117,8 @@ impl Case {
             "one-way" => split(Shape::OneWay, third, 120),
             "no-udp" => cut(Shape::NoUdp, 120),
             "no-tcp" => cut(Shape::NoTcp, 60),
+            "firewall" => lasting(vec![firewall(Traffic::All)], 120),
+            "firewall-udp" => lasting(vec![firewall(Traffic::Streams)], 60),
             "thin-link" => cut(Shape::ThinLink, 60),
             "flapping" => damaged(Nodes::range(0, third), 1.0, 100, flap),
             "congested" => damaged(Nodes::range(0, third), 0.2, 60, |links| {

@@ -172,6 +172,11 @@ mod tests {
             (vec![halves()], Separated),
             (vec![one_way()], Separated),
             (vec![no_udp()], Close),
+            (vec![Cut::firewall(0..10, 10..20)], Close),
+            (
+                vec![Cut::firewall(0..10, 10..20), Cut::firewall(10..20, 0..10)],
+                Separated,
+            ),
             (
                 vec![
                     Cut::one_way(0..5, 10..20),

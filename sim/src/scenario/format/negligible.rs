@@ -69,7 +69,13 @@ impl Model {
                     .is_none_or(|bandwidth| bandwidth >= BANDWIDTH)
                     && (is_brief || flickers(links, delay) || is_mild)
             }
-            _ => is_brief && matches!(fault.kind(), "pause" | "block" | "partition" | "translate"),
+            _ => {
+                is_brief
+                    && matches!(
+                        fault.kind(),
+                        "pause" | "block" | "partition" | "firewall" | "translate"
+                    )
+            }
         }
     }
 }

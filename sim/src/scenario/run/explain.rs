@@ -183,6 +183,10 @@ impl<'a> Extent<'a> {
             return step.obstacle == Some(Obstacle::Partition)
                 && self.separates(step, cut.one_way, cut.traffic);
         }
+        if let Some(firewall) = &self.fault.firewall {
+            return step.obstacle == Some(Obstacle::Partition)
+                && self.separates(step, false, firewall.traffic);
+        }
         if let Some(links) = &self.fault.link {
             return self.link_hinders(links, step);
         }

@@ -6,6 +6,7 @@
 mod affected;
 mod crash;
 mod drift;
+mod firewall;
 mod force_leave;
 mod join;
 mod keys;
@@ -44,6 +45,7 @@ use super::work::query::Query;
 
 pub use crash::{Back, Crash};
 pub use drift::Drift;
+pub use firewall::Firewall;
 pub use force_leave::ForceLeave;
 pub use join::Join;
 pub use keys::GiveKeys;
@@ -217,6 +219,8 @@ faults! {
     "full_queue" full_queue: Affected as FullQueue,
     /// Fills disks.
     "full_disk" full_disk: Affected as FullDisk,
+    /// Lets only one side open connections.
+    "firewall" firewall: Firewall as Firewall,
 }
 
 impl Fault {

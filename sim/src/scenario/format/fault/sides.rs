@@ -70,9 +70,10 @@ impl Sides<'_> {
 impl Fault {
     /// Returns the sorted nodes of each side of a network fault, given the generator that schedules it.
     pub(in crate::scenario) fn sides(&self, count: usize, rng: &mut ChaCha8Rng) -> Vec<Vec<usize>> {
-        let (side, other) = match (&self.partition, &self.link) {
-            (Some(partition), _) => (&partition.side, partition.other.as_ref()),
-            (_, Some(links)) => (&links.side, links.other.as_ref()),
+        let (side, other) = match (&self.partition, &self.link, &self.firewall) {
+            (Some(partition), ..) => (&partition.side, partition.other.as_ref()),
+            (_, Some(links), _) => (&links.side, links.other.as_ref()),
+            (.., Some(firewall)) => (&firewall.side, firewall.other.as_ref()),
             _ => return Vec::new(),
         };
         let (side, other) = Sides { side, other }.pick_among(count, rng);

@@ -13,7 +13,7 @@ impl Fault {
         let singles = copy.singles_mut().into_iter();
         let mut touched = Vec::from_iter(singles.filter_map(|(_, node)| node.index(count)));
         let selections = copy.nodes_mut();
-        if self.partition.is_some() || self.link.is_some() {
+        if self.partition.is_some() || self.link.is_some() || self.firewall.is_some() {
             let sides = selections.iter().zip(self.sides(count, rng));
             let named = sides.filter(|(selection, _)| !selection.is_all());
             touched.extend(named.flat_map(|(_, side)| side));
