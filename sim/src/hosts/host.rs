@@ -97,7 +97,9 @@ pub(crate) struct Host {
     pub(crate) is_founder: bool,
     pub(crate) negligible: Negligible,
     pub(crate) holds: Holds,
-    /// The commands that wait for the end of a negligible pause.
+    /// Whether the fault `starve` concerns it. Its commands then wait for the end of any pause.
+    pub(crate) is_starved: bool,
+    /// The commands that wait for the end of a negligible pause, or for the next slice of a starved process.
     pub(crate) commands: Vec<Op>,
     /// Whether the node has an admission rule.
     pub(crate) has_rule: bool,
@@ -168,6 +170,7 @@ impl Host {
             is_founder: false,
             negligible: Negligible::default(),
             holds: Holds::default(),
+            is_starved: false,
             commands: Vec::new(),
             has_rule: false,
             refused: false,

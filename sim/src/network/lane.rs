@@ -58,6 +58,11 @@ impl Lane {
         self.written.push_back(segment);
     }
 
+    /// Sets whether the sender repeats packets as soon as Linux does.
+    pub(super) fn follow_linux(&mut self, follows: bool) {
+        self.flow.follows_linux = follows;
+    }
+
     /// Returns the first segment whose arrival is not certain yet.
     pub(super) fn outstanding(&self) -> Option<&Segment> {
         self.written.front()

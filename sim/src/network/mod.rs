@@ -86,6 +86,10 @@ pub(crate) struct Network {
     pub(crate) negligible_routes: Vec<RouteId>,
     pub(crate) faults: FaultCounts,
     pub(crate) streams: Streams,
+    /// Whether streams repeat a handshake and a lone packet as soon as Linux does.
+    pub(crate) has_linux_retries: bool,
+    /// Whether the hosts of a region share a subnet, so that each resolves the others by ARP.
+    pub(crate) has_subnets: bool,
     /// The maximum size of one stream read.
     pub(crate) stream_chunk: usize,
     pub(crate) buffers: Buffers,
@@ -125,6 +129,8 @@ impl Network {
             negligible_routes: Vec::new(),
             faults: FaultCounts::default(),
             streams: Streams::default(),
+            has_linux_retries: false,
+            has_subnets: false,
             stream_chunk: DEFAULT_STREAM_CHUNK,
             buffers: Buffers::default(),
         }

@@ -60,6 +60,7 @@ impl Network {
                 _ => {}
             }
         }
+        lane.follow_linux(self.has_linux_retries);
         let wake = lane.advance(now, |len| self.packet(&there, &back, len, now, draws));
         *self.streams.lane_mut(connection, side)? = lane;
         wake

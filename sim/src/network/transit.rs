@@ -73,6 +73,17 @@ impl Network {
         times
     }
 
+    /// Returns `true` if a datagram to a host without power never leaves the sender, which waits for ARP.
+    pub(crate) fn awaits_neighbour(&mut self, path: (usize, usize), len: usize, now: u64) -> bool {
+        let regions = self.regions.as_ref();
+        let is_near = self.has_subnets && regions.is_none_or(|it| it.of(path.0) == it.of(path.1));
+        let Some(interfaces) = self.interfaces.as_mut().filter(|_| is_near) else {
+            return false;
+        };
+        self.faults.socket_overflows += u64::from(!interfaces.hold(path, len, now));
+        true
+    }
+
     /// Returns the delay until a datagram has left its host, or `None` if the send buffer is full.
     fn sending(&mut self, from: usize, len: usize, now: u64) -> Option<u64> {
         let interfaces = self.interfaces.as_mut();

@@ -184,7 +184,7 @@ impl World {
         // A negligible pause delays the application as well, and must not make its work vanish.
         if let Some(node) = commanded(&op)
             && self.state(node) == State::Paused
-            && self.hosts[node].is_awake()
+            && (self.hosts[node].is_awake() || self.hosts[node].is_starved)
         {
             return self.hosts[node].commands.push(op);
         }

@@ -14,6 +14,7 @@ mod firewalls;
 mod gaps;
 mod healing;
 mod host_faults;
+mod kernels;
 mod large_clusters;
 mod lasting;
 mod latency;

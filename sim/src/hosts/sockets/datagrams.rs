@@ -30,9 +30,16 @@ impl Sockets<'_> {
         nth: u32,
     ) -> bool {
         let Self {
-            engine, network, ..
+            engine,
+            network,
+            hosts,
+            ..
         } = self;
         let now = engine.nanos();
+        if hosts[path.1].off && network.awaits_neighbour(path, payload.len(), now) {
+            network.buffers.give(payload);
+            return false;
+        }
         if let Some((delay, (from, to, payload))) = network.replay(path, &payload, now, nth) {
             engine.push_after(delay, Occurrence::Datagram { from, to, payload });
         }

@@ -17,6 +17,8 @@ pub(super) const MAX_PAYLOAD: usize = 1_448;
 
 /// The retransmission timeout until a round trip has been measured (RFC 6298).
 const HANDSHAKE_TIMEOUT: u64 = 1_000_000_000;
+/// How often Linux repeats a handshake before the timeout begins to double: `tcp_syn_linear_timeouts`.
+const LINEAR_TIMEOUTS: u32 = 4;
 /// What Linux at least adds to the round trip for a retransmission timeout.
 const MIN_TIMEOUT: u64 = 200_000_000;
 const MAX_TIMEOUT: u64 = 120_000_000_000;
@@ -54,6 +56,8 @@ struct Attempt {
 /// The state of a sender.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Flow {
+    /// Whether a handshake and a lone packet are repeated as soon as Linux does, and not as in RFC 6298.
+    pub(super) follows_linux: bool,
     /// The bytes that have been written, but never sent.
     unsent: usize,
     /// The length and the arrival time of each packet that [`Flow::pop_arrival`] has yet to return.
@@ -221,14 +225,27 @@ impl Flow {
         let base = self.round_trip.map_or(HANDSHAKE_TIMEOUT, |round_trip| {
             round_trip.saturating_add(round_trip.max(MIN_TIMEOUT))
         });
-        let backoff = 2u64.saturating_pow(self.timeouts);
+        let linear = if self.is_linux_handshake() {
+            LINEAR_TIMEOUTS
+        } else {
+            0
+        };
+        let backoff = 2u64.saturating_pow(self.timeouts.saturating_sub(linear));
         base.saturating_mul(backoff).min(MAX_TIMEOUT)
+    }
+
+    fn is_linux_handshake(&self) -> bool {
+        self.follows_linux && self.round_trip.is_none()
     }
 
     /// Returns the delay of a tail loss probe, if one precedes the timeout (RFC 8985).
     fn probe_delay(&self) -> Option<u64> {
-        let round_trip = self.round_trip.filter(|_| self.in_flight.len() > 1)?;
-        Some(round_trip.saturating_mul(2).saturating_add(PROBE_MARGIN))
+        let round_trip = self.round_trip?;
+        if self.in_flight.len() > 1 {
+            return Some(round_trip.saturating_mul(2).saturating_add(PROBE_MARGIN));
+        }
+        // The acknowledgement of a lone packet may be delayed, so its probe waits for a whole timeout.
+        (self.follows_linux && !self.is_probing).then(|| self.timeout())
     }
 
     /// Returns when the sender stops waiting for an acknowledgement.
@@ -245,7 +262,10 @@ impl Flow {
         }
         if self.probe_delay().is_none() {
             self.timeouts += 1;
-            self.window.on_timeout();
+            // One lost handshake does not cost the initial window (RFC 6928).
+            if self.timeouts > 1 || !self.is_linux_handshake() {
+                self.window.on_timeout();
+            }
         }
         self.is_probing = true;
         while let Some(attempt) = self.in_flight.pop_back() {

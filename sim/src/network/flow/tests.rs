@@ -61,6 +61,36 @@ fn a_lone_lost_packet_is_repeated_after_the_round_trip_and_200_ms() {
     assert_eq!(attempts(connected())[..3], [0, 300, 900]);
 }
 
+fn on_linux(flow: Flow) -> Flow {
+    Flow {
+        follows_linux: true,
+        ..flow
+    }
+}
+
+#[test]
+fn linux_repeats_a_handshake_and_a_lone_packet_sooner() {
+    let handshakes = [0, 1_000, 2_000, 3_000, 4_000, 5_000, 7_000, 11_000];
+    assert_eq!(attempts(on_linux(Flow::default()))[..8], handshakes);
+    assert_eq!(
+        attempts(on_linux(connected()))[..5],
+        [0, 300, 600, 1_200, 2_400]
+    );
+}
+
+#[test]
+fn linux_keeps_the_initial_window_after_one_lost_handshake_but_not_after_two() {
+    for (lost, packets) in [(1, 10), (2, 1)] {
+        let mut flow = on_linux(Flow::default());
+        flow.write(1);
+        for second in 0..=lost {
+            let fate = if second < lost { LOST } else { PASSES };
+            flow.advance(second * 1_000 * MS, true, |_| fate);
+        }
+        assert_eq!(flow.window.packets(), packets);
+    }
+}
+
 #[test]
 fn the_window_starts_at_ten_packets_and_doubles_each_round_trip() {
     for (packets, took) in [(10, 50), (11, 150), (30, 150), (31, 250), (700, 650)] {

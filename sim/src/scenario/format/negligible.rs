@@ -45,6 +45,14 @@ impl Model {
                 ..
             } => is_brief || stutter.stops.0 <= delay,
             Fault {
+                starve: Some(starve),
+                ..
+            } => {
+                is_brief
+                    || starve.stops.exceeded_by(RARE) <= delay
+                        && starve.per_input.0 <= delay / INPUTS
+            }
+            Fault {
                 slow: Some(slow), ..
             } => is_brief || slow.per_input.0 <= delay / INPUTS,
             Fault {

@@ -198,9 +198,9 @@ impl<'a> Extent<'a> {
                 "crash" | "power_off" | "leave" | "restart" | "move" | "rename",
                 Some(Obstacle::Down(node)),
             )
-            | ("pause" | "stutter", Some(Obstacle::Paused(node)))
+            | ("pause" | "stutter" | "starve", Some(Obstacle::Paused(node)))
             | ("block", Some(Obstacle::Blocked(node)))
-            | ("slow", Some(Obstacle::Slow(node))) => self.includes(node),
+            | ("slow" | "starve", Some(Obstacle::Slow(node))) => self.includes(node),
             ("narrow", Some(Obstacle::Bandwidth)) => self.includes(step.node),
             ("keys" | "rotate", Some(Obstacle::Key)) => true,
             ("drift" | "slander", _) => {

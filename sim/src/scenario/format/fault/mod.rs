@@ -26,6 +26,7 @@ mod rotate;
 mod sides;
 mod slander;
 mod slow;
+mod starve;
 mod stutter;
 mod touched;
 mod wall_clock;
@@ -59,6 +60,7 @@ pub use reuse_address::ReuseAddress;
 pub use rotate::RotateKey;
 pub use slander::Slander;
 pub use slow::Slow;
+pub use starve::Starve;
 pub use stutter::Stutter;
 pub use wall_clock::WallClock;
 
@@ -221,6 +223,8 @@ faults! {
     "full_disk" full_disk: Affected as FullDisk,
     /// Lets only one side open connections.
     "firewall" firewall: Firewall as Firewall,
+    /// Lets processes run only for short slices, at random times.
+    "starve" starve: Starve as Starve,
 }
 
 impl Fault {

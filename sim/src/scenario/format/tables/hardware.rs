@@ -1,4 +1,4 @@
-//! `[hosts]`: the bandwidth, the processing cost and the socket buffers of every host.
+//! `[hosts]`: the bandwidth, the processing cost, the socket buffers and the kernel of every host.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,6 +7,7 @@ use crate::hosts::Processing;
 use crate::network::link::nanos;
 use crate::network::packet::{DEFAULT_RECEIVE_BUFFER, DEFAULT_SEND_BUFFER};
 use crate::scenario::format::invalid::Invalid;
+use crate::scenario::format::is_default;
 use crate::scenario::format::values::units::Span;
 
 /// What all hosts have in common. It is no fault, so the checks hold such hosts to every guarantee.
@@ -23,6 +24,12 @@ pub struct Hardware {
     send_buffer: Option<usize>,
     /// The bytes of datagrams that can wait for the node.
     receive_buffer: Option<usize>,
+    /// Whether streams repeat a handshake and a lone packet as soon as Linux does.
+    #[serde(default, skip_serializing_if = "is_default")]
+    linux_retries: bool,
+    /// Whether the hosts of a region share a subnet, where datagrams to a dead host wait in the send buffer.
+    #[serde(default, skip_serializing_if = "is_default")]
+    subnet: bool,
 }
 
 impl Hardware {
@@ -40,6 +47,10 @@ impl Hardware {
             let expected = "none without `hosts.bytes_per_second`";
             return Err(Invalid::new("hosts.send_buffer", bytes, expected));
         }
+        if self.subnet && self.bytes_per_second.is_none() {
+            let expected = "false without `hosts.bytes_per_second`";
+            return Err(Invalid::new("hosts.subnet", true, expected));
+        }
         match self.bytes_per_second {
             Some(bytes) if bytes < 1_000 => Err(Invalid::new(
                 "hosts.bytes_per_second",
@@ -56,6 +67,8 @@ impl Hardware {
             let send_buffer = self.send_buffer.unwrap_or(DEFAULT_SEND_BUFFER);
             world.network.set_bandwidth(bytes_per_second, send_buffer);
         }
+        world.network.has_linux_retries = self.linux_retries;
+        world.network.has_subnets = self.subnet;
         let processing = Processing {
             per_input: nanos(self.per_input.unwrap_or_default().0),
             per_kilobyte: nanos(self.per_kilobyte.unwrap_or_default().0),

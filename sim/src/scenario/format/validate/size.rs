@@ -74,6 +74,8 @@ fn fault(nth: usize, fault: &Fault, count: usize) -> Entry {
     let lasts = fault.lasts.unwrap_or_default().0;
     let operations = if let Some(it) = &fault.stutter {
         2.0 * it.nodes.len(count) as f64 * turns(lasts, it.stops.0 + it.runs.0)
+    } else if let Some(it) = &fault.starve {
+        2.0 * it.nodes.len(count) as f64 * turns(lasts, it.stops.mean() + it.runs.0)
     } else if let Some(it) = &fault.slander {
         turns(lasts, it.every.0)
     } else if let Some(recur) = &fault.recur {
