@@ -107,4 +107,6 @@ faults! {
     bottleneck_packets,
     /// Packets dropped because the queue of a bottleneck was full.
     bottleneck_overflows,
+    /// Events, queries, writes and direct messages that were never sent, because their node was paused.
+    work_dropped_in_pauses,
 }

@@ -12,6 +12,7 @@ use serf_core::{
 use super::World;
 use super::{Operation, What};
 use crate::engine::trace::Entry;
+use crate::hosts::State;
 
 impl World {
     /// Makes a node join through `seeds`. [`World::outcome`] reports the result.
@@ -362,6 +363,10 @@ impl World {
         to: Option<usize>,
         run: impl FnOnce(&mut Node, Instant) -> Result<T, CommandError>,
     ) -> Result<T, CommandError> {
+        if self.state(node) == State::Paused {
+            self.network.faults.work_dropped_in_pauses += 1;
+            self.observe(node, What::Dropped(operation));
+        }
         self.call(node, run).inspect_err(|error| {
             if !matches!(error, CommandError::NotRunning) {
                 self.observe(

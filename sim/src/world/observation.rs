@@ -192,6 +192,9 @@ pub enum What<'a> {
     },
     /// The node has stopped, and reports that its leave is complete.
     LeftCompletely,
+    /// The node was given work while it was paused, and will never send it. The operations are those of
+    /// [`Unsent`](Self::Unsent).
+    Dropped(Operation),
 }
 
 /// A command or fault applied to a node.
@@ -252,7 +255,7 @@ impl What<'_> {
                 Wants::SENT
             }
             Self::MessageSent { .. } | Self::MessageEnded { .. } | Self::Rejected(_) => Wants::SENT,
-            Self::Unsent { .. } | Self::LeftCompletely => Wants::SENT,
+            Self::Unsent { .. } | Self::LeftCompletely | Self::Dropped(_) => Wants::SENT,
             Self::Streamed { .. } => Wants::STREAMS,
             Self::Asked { .. } | Self::Addressed { .. } | Self::Answered { .. } => Wants::QUERIES,
             Self::Datagram { .. } => Wants::DATAGRAMS,
@@ -286,7 +289,7 @@ impl Wants {
     /// [`What::Waits`].
     pub const WAITS: Self = Self(8);
     /// [`What::Sent`], [`What::Refused`], [`What::Rejected`], [`What::Unsent`], [`What::Wrote`],
-    /// [`What::Submitted`], [`What::LeftCompletely`] and direct messages.
+    /// [`What::Submitted`], [`What::LeftCompletely`], [`What::Dropped`] and direct messages.
     pub const SENT: Self = Self(16);
     /// [`What::Done`] and [`What::Network`].
     pub const OPERATIONS: Self = Self(32);

@@ -180,3 +180,20 @@ fn members_are_missing_from_the_first_moment_and_between_two_samples() {
     let report = run(nodes, "fault = [{ power_off.nodes = '0..2' }]");
     assert!(report.held(), "{report}");
 }
+
+#[test]
+fn work_that_a_paused_node_never_sends_is_counted() {
+    let text = "lasts = '20s'
+        cluster = { nodes = 3, joined = true }
+        fault = [{ at = '2500ms', for = '2s', pause.nodes = 0 }]
+        work = [{ every = '1s', until = '8s', event.nodes = 0 }]
+        expect.delivered_to_all_within = '5s'";
+    let trial = Trial::parse(text).unwrap();
+    let report = trial.run(1);
+    assert_eq!(report.faults["work_dropped_in_pauses"], 2);
+    let found = &trial.required(&report)[0].found;
+    assert!(
+        found.starts_with("6 judged; 2 more were given to a paused node"),
+        "{found}"
+    );
+}

@@ -43,6 +43,8 @@ pub(crate) struct Book {
     pub(crate) exempt: u64,
     /// The pieces that were met only because a node was excused.
     pub(crate) excused: u64,
+    /// The pieces that were given to a paused node.
+    pub(crate) dropped: u64,
     pub(crate) refused: u64,
     /// When and why work was first refused.
     pub(crate) first_refusal: Option<(Instant, String)>,
@@ -65,6 +67,7 @@ impl Book {
             missed_at_nodes: 0,
             exempt: 0,
             excused: 0,
+            dropped: 0,
             refused: 0,
             first_refusal: None,
         }
@@ -84,6 +87,10 @@ impl Book {
                 },
             ) if WorkKind::of(operation) == Some(self.kind) => {
                 self.refuse(seen, to, error, terms);
+            }
+            (_, What::Dropped(operation)) if WorkKind::of(operation) == Some(self.kind) => {
+                self.dropped += 1;
+                self.excuses(world, Some(Excuse::Unresponsive));
             }
             (WorkKind::Event, What::Sent { ltime, name, .. }) => {
                 self.add(Work::new(seen, Key::Event(ltime), name, |_| true));

@@ -21,6 +21,8 @@ pub(super) struct Names {
     pub(super) excused: &'static str,
     /// Those that bound no peer, as the pieces of an isolated sender.
     pub(super) exempt: &'static str,
+    /// Those that were given to a paused node.
+    pub(super) dropped: &'static str,
 }
 
 pub(super) const EVENTS: Names = Names {
@@ -29,6 +31,7 @@ pub(super) const EVENTS: Names = Names {
     judged: "events held to the deadline",
     excused: "events that were late at an excused node",
     exempt: "events that no peer was owed",
+    dropped: "events that a paused node never sent",
 };
 
 pub(super) const QUERIES: Names = Names {
@@ -37,6 +40,7 @@ pub(super) const QUERIES: Names = Names {
     judged: "queries judged",
     excused: "queries that were late at an excused node",
     exempt: "queries that no peer was owed",
+    dropped: "queries that a paused node never sent",
 };
 
 pub(super) const WRITES: Names = Names {
@@ -45,6 +49,7 @@ pub(super) const WRITES: Names = Names {
     judged: Freshness::JUDGED,
     excused: "writes that were late at an excused node",
     exempt: "writes that no peer was owed",
+    dropped: "writes that a paused node never sent",
 };
 
 /// Keeps the obligations of a run. The run goes on after a violation, so that its report is complete.
@@ -166,6 +171,7 @@ impl Report {
         self.set(check, names.judged, book.account.met);
         self.set(check, names.excused, book.excused);
         self.set(check, names.exempt, book.exempt);
+        self.set(check, names.dropped, book.dropped);
         if book.kind == WorkKind::Response {
             self.answered_after = book.latencies.iter().map(Duration::as_secs_f64).collect();
         }

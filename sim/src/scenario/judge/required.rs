@@ -79,7 +79,13 @@ impl Model {
                 "; {some} of them missed it at a node that is excepted, or had an outage or a recent start"
             ),
         };
-        let unjudged = |names: &Names| excused(names.excused) + &exempt(names.exempt);
+        let dropped = |what| match count(what) {
+            0 => String::new(),
+            some => format!("; {some} more were given to a paused node, which never sent them"),
+        };
+        let unjudged = |names: &Names| {
+            excused(names.excused) + &exempt(names.exempt) + &dropped(names.dropped)
+        };
         let slowest =
             |times: &[f64]| format!("{}, after {:.2} s at most", times.len(), most(times));
         if let Some(bound) = expect.converged_within {
