@@ -39,6 +39,7 @@ mod replay;
 mod sabotage;
 mod scenario_files;
 mod scenarios;
+mod shrinking;
 mod states;
 mod streams;
 mod verdicts;

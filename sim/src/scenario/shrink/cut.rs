@@ -28,7 +28,14 @@ impl Model {
     pub fn run_to_failure(&self, run: &mut dyn FnMut(&Self) -> Report) -> (Self, Report) {
         let ends = std::iter::successors(Some(FIRST_PART), |end| Some(*end * 2));
         for end in ends.take_while(|end| *end * 4 <= self.lasts.0) {
-            let part = self.ending_after(end);
+            let mut part = self.ending_after(end);
+            // Without the later faults, the deadline for convergence and the heal step would come too early.
+            if part.converging_from() != self.converging_from() {
+                if self.expect.recovers {
+                    continue;
+                }
+                part.expect.converged_within = None;
+            }
             // A fault that goes on for long would make the part as dear as the whole.
             if part.calm_from() > 2 * end || part.validate().is_err() {
                 continue;

@@ -16,7 +16,19 @@ use std::time::Duration;
 pub(in crate::scenario) use self::cut::failed_after;
 use self::reduction::Reduction;
 use crate::scenario::format::model::Model;
-use crate::scenario::report::Report;
+use crate::scenario::report::{ALSO_VIOLATED, Report};
+
+/// The words that tell apart the ways in which work fails one expectation.
+const WAYS_TO_FAIL: [&str; 8] = [
+    " refused it",
+    " did not deliver ",
+    " silently lost ",
+    ", which was never sent",
+    " twice",
+    " out of order",
+    " although it joined later",
+    " as missed, but",
+];
 
 impl Model {
     /// Minimises a failing scenario, calling `fails` at most `limit` times. Returns the smallest one
@@ -133,16 +145,18 @@ impl Model {
     }
 }
 
-/// Returns the expectation that failed, without its numbers, which change as the scenario shrinks.
+/// Returns the expectation that failed and the way in which it did, without the numbers, which change as the
+/// scenario shrinks.
 #[must_use]
 pub fn failure_kind(report: &Report) -> Option<String> {
-    let expected = &report.failure.as_ref()?.expected;
-    Some(
-        expected
-            .chars()
-            .filter(|letter| letter.is_alphabetic())
-            .collect(),
-    )
+    let wrong = report.failure.as_ref()?;
+    let first = wrong.found.split(ALSO_VIOLATED).next()?;
+    let way = WAYS_TO_FAIL.into_iter().find(|way| first.contains(way));
+    let letters = wrong
+        .expected
+        .chars()
+        .chain(way.unwrap_or_default().chars());
+    Some(letters.filter(|letter| letter.is_alphabetic()).collect())
 }
 
 /// Runs candidates, up to a limit.
