@@ -62,8 +62,15 @@ impl Options {
         let Some(directory) = self.failures.as_ref().filter(|_| !interrupt::requested()) else {
             return Ok(());
         };
+        // No fix to the code decides such a run, so its file would fail every later sweep.
+        let (undecided, failures): (Vec<_>, Vec<_>) = failures
+            .iter()
+            .partition(|failed| failed.wrong.is_undecided());
+        if !undecided.is_empty() {
+            errln!("{} undecided runs are not kept", undecided.len());
+        }
         let mut chosen = Vec::new();
-        for failed in different_kinds_first(failures).into_iter().take(self.keep) {
+        for failed in different_kinds_first(&failures).into_iter().take(self.keep) {
             let path = directory.join(failed.file_name());
             if !path.exists() {
                 chosen.push((path, sweep.of(failed.seed)?, failed.seed));
@@ -114,10 +121,10 @@ fn files(directory: &Path) -> Result<Vec<String>, BadInput> {
 }
 
 /// Orders failures so that the first of each kind comes before the second of any.
-fn different_kinds_first(failures: &[Failed]) -> Vec<&Failed> {
+fn different_kinds_first<'a>(failures: &[&'a Failed]) -> Vec<&'a Failed> {
     let mut seen = BTreeMap::<String, usize>::new();
     let mut ranked = Vec::new();
-    for failed in failures {
+    for &failed in failures {
         let kind = failed
             .wrong
             .expected

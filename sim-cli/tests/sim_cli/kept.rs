@@ -54,3 +54,17 @@ fn a_kept_failure_fails_every_sweep_until_it_is_fixed() {
     assert_eq!(code, Some(2), "{errors}");
     assert!(errors.contains("broken.toml"), "{errors}");
 }
+
+#[test]
+fn an_undecided_run_fails_the_sweep_but_is_not_kept() {
+    let dir = directory();
+    let at = dir.path();
+    write(at, "s.toml", SLOW);
+    for change in ["lasts=5s", "fault=[]"] {
+        let line = format!("explore s.toml --seeds 0..2 --failures kept --set {change}");
+        let (code, _, errors) = command(at, &line);
+        assert_eq!(code, Some(1), "{errors}");
+        assert!(errors.contains("2 undecided runs are not kept"), "{errors}");
+        assert_eq!(std::fs::read_dir(at.join("kept")).unwrap().count(), 0);
+    }
+}

@@ -12,6 +12,10 @@ pub(super) const CHECKS: &str = "checks";
 /// The counter among the verdicts that is set if the run went on to its end.
 pub(super) const COMPLETE: &str = "runs that went on to their end";
 
+/// How an undecided expectation begins, if the run ended too early and if it had nothing to judge.
+const OPEN: &str = "the run decides whether ";
+const UNTESTED: &str = "there are ";
+
 /// How the phases of a run have ended.
 #[derive(Debug, Default)]
 pub(in crate::scenario) struct Ending {
@@ -93,6 +97,15 @@ impl Report {
     }
 }
 
+#[cfg(feature = "internal")]
+impl Wrong {
+    /// Returns `true` if the run has violated nothing, but left an expectation undecided.
+    #[must_use]
+    pub fn is_undecided(&self) -> bool {
+        self.expected.starts_with(OPEN) || self.expected.starts_with(UNTESTED)
+    }
+}
+
 /// Returns the earliest violation, followed by the later ones.
 fn violations(world: &World, all: &[Evidence]) -> Option<Failure> {
     let violations = all
@@ -132,14 +145,14 @@ fn undecided(world: &World, evidence: &Evidence) -> Option<Failure> {
     match account.finding() {
         Finding::Met | Finding::Violated => None,
         Finding::Open(open) => Some(world.failure(
-            &format!("the run decides whether {expected}"),
+            &format!("{OPEN}{expected}"),
             format!("undecided, because the run ended first: {open}. Raise `lasts`"),
         )),
         Finding::Untested => {
             let usual = "none could be judged, so the expectation is undecided: it needs healthy, connected \
                          nodes, and a deadline before the end of the run";
             let found = why_untested.as_deref().unwrap_or(usual);
-            Some(world.failure(&format!("there are {subjects}"), found.to_owned()))
+            Some(world.failure(&format!("{UNTESTED}{subjects}"), found.to_owned()))
         }
     }
 }
