@@ -147,8 +147,7 @@ impl Results {
     pub(crate) fn drop_finished(&mut self) {
         let seeds = &self.seeds;
         let ran = |part: &Part| seeds.iter().filter(|seed| part.contains(*seed)).count() as u64;
-        self.unfinished
-            .retain(|part| part.len() == 0 || ran(part) < part.len());
+        self.unfinished.retain(|part| ran(part) < part.len());
     }
 
     fn add_counts(&mut self, faults: Counts, checks: BTreeMap<String, Counts>) {
@@ -158,18 +157,21 @@ impl Results {
         }
     }
 
-    /// Returns up to eight missing shards of each sweep.
+    /// Returns up to eight missing shards of each sweep. One without a seed is never missing.
     pub(crate) fn missing(&self) -> Vec<Part> {
         let begun: BTreeSet<Part> = self.parts.iter().map(Part::sweep).collect();
         // A sweep that resumes one shard does not call for the other shards of its range, if they have run.
         let covered = Part::union(self.parts.iter());
         let is_missing = |part: &Part| {
-            let is_covered =
-                || part.len() > 0 && Part::union(self.parts.iter().chain([part])) == covered;
+            let is_covered = || Part::union(self.parts.iter().chain([part])) == covered;
             !self.parts.contains(part) && !is_covered()
         };
         let missing = begun.into_iter().flat_map(|sweep| {
-            let parts = (0..sweep.of).map(move |nth| Part { nth, ..sweep });
+            let seeds = sweep.first..sweep.end.min(sweep.first.saturating_add(sweep.of));
+            let parts = seeds.map(move |seed| Part {
+                nth: seed % sweep.of,
+                ..sweep
+            });
             parts.filter(is_missing).take(8)
         });
         missing.collect()

@@ -104,3 +104,31 @@ fn a_resumed_sweep_has_the_results_of_one_that_was_never_interrupted() {
     let (_, _, errors) = command(at, "explore s.toml --seeds 0..20 --resume r.json");
     assert!(errors.contains("another version"), "{errors}");
 }
+
+#[test]
+fn the_rest_of_an_interrupted_shard_of_a_list_completes_it_in_a_merge() {
+    let dir = directory();
+    let at = dir.path();
+    write(at, "s.toml", CALM);
+    // Shard 1 has none of the seed 4, and was interrupted before 9.
+    let mut first = sweep(at, "--seeds 1,4 --shard 1/2");
+    let parts = sweep(at, "--seeds 1,4,9 --shard 1/2")["parts"].clone();
+    first["unfinished"] = parts.clone();
+    first["parts"] = parts;
+    first["wanted"] = json!(2);
+    write(at, "first.json", &first.to_string());
+    for (file, options) in [
+        ("other.json", "--seeds 1,4,9 --shard 0/2"),
+        ("rest.json", "--seeds 9, --shard 1/2"),
+    ] {
+        write(at, file, &sweep(at, options).to_string());
+    }
+    for (files, wanted) in [
+        ("first.json other.json", 1),
+        ("first.json rest.json", 1),
+        ("first.json other.json rest.json", 0),
+    ] {
+        let (code, _, errors) = command(at, &format!("merge {files}"));
+        assert_eq!(code, Some(wanted), "{files}: {errors}");
+    }
+}
