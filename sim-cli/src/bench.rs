@@ -1,5 +1,6 @@
 //! `serf-sim bench`: times and costs at several cluster sizes.
 
+mod bystanders;
 mod convergence;
 mod faults;
 mod findings;
@@ -47,6 +48,8 @@ enum What {
     Faults,
     /// Time for two sites with a backlog to heal, against the bandwidth between them
     Healing,
+    /// Detection and event latency among healthy members, while a few others are sick
+    Bystanders,
 }
 
 /// Benchmarks simulated clusters of several sizes
@@ -55,11 +58,11 @@ pub(crate) struct Args {
     /// What to measure
     what: What,
     /// Cluster sizes (default: 100 and 1000; lifeguard 128, load 100, repair 1000, membership
-    /// 100, 300 and 1000, faults 20 and 200, healing 12). Clusters above 1,000 nodes start joined, unless
+    /// 100, 300 and 1000, faults 20 and 200, healing 12, bystanders 20 and 100). Clusters above 1,000 nodes start joined, unless
     /// `--set cluster.joined=false`
     #[arg(long, value_delimiter = ',')]
     pub(crate) nodes: Vec<usize>,
-    /// Seeds per case (default: 20; lifeguard and healing 3, load, membership and faults 1, repair 5)
+    /// Seeds per case (default: 20; lifeguard and healing 3, load, membership, faults and bystanders 1, repair 5)
     #[arg(long, value_parser = bench_seeds)]
     pub(crate) seeds: Option<usize>,
     /// Override a scenario key, such as `network.loss=0.1`; not for lifeguard
@@ -99,6 +102,8 @@ pub(crate) struct Args {
     load: load::Options,
     #[command(flatten)]
     healing: healing::Options,
+    #[command(flatten)]
+    bystanders: bystanders::Options,
 }
 
 impl Args {
@@ -120,6 +125,7 @@ impl Args {
         };
         let options = match self.what {
             What::Convergence | What::Detection | What::Partition => json!(self.beside),
+            What::Bystanders => json!([self.bystanders, self.beside]),
             What::Faults => json!([self.shapes, self.beside]),
             What::Healing => json!([self.healing, self.beside]),
             What::Lifeguard => json!(self.grid),
@@ -257,6 +263,7 @@ pub(crate) fn bench(args: &Args) -> Result<Verdict, BadInput> {
     }
     let gate = &args.gate.load(Some(args.subject()))?;
     match args.what {
+        What::Bystanders => bystanders::bench(args, gate),
         What::Faults => faults::bench(args, gate),
         What::Convergence => match &args.plot {
             Some(path) => convergence::bench(args, gate, path),

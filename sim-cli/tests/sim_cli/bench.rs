@@ -1,6 +1,6 @@
 //! End-to-end tests of `serf-sim bench`.
 
-use crate::support::{directory, serf_sim, text};
+use crate::support::{command, directory, serf_sim, text};
 
 #[test]
 fn bench_load_compares_with_gossip_counts_crossings_and_plots() {
@@ -172,5 +172,36 @@ fn the_convergence_page_has_every_case_the_model_and_the_bound() {
             points,
             "{series}"
         );
+    }
+}
+
+#[test]
+fn bench_bystanders_makes_members_sick_and_rejects_unknown_ailments() {
+    let dir = directory();
+    let run = |options: &str| {
+        command(
+            dir.path(),
+            &format!("bench bystanders --nodes 10 {options}"),
+        )
+    };
+    for (options, sick) in [("", 2), ("--overlap", 1)] {
+        let (_, json, errors) = run(&format!("--ailments far+lossy --json {options}"));
+        let rows: Vec<serde_json::Value> = serde_json::from_str(&json).expect(&errors);
+        assert_eq!(
+            (&rows[0]["case"], &rows[1]["sick"]),
+            (&"calm".into(), &sick.into())
+        );
+        let bytes = |nth: usize| rows[nth]["bytes_per_node_per_second"].as_f64();
+        assert!(bytes(1) > bytes(0), "{json}");
+    }
+    for (options, wanted) in [
+        ("--ailments far+fat", "small-mtu"),
+        ("--ailments far+slow+thin", "two joined by"),
+        ("--ailments far+jitter --overlap", "far+jitter: "),
+        ("--sick-root", "10 nodes have none"),
+    ] {
+        let (code, _, errors) = run(options);
+        assert_eq!(code, Some(2), "{errors}");
+        assert!(errors.contains(wanted), "{errors}");
     }
 }

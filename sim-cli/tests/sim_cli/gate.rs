@@ -194,7 +194,7 @@ fn compare_is_a_gate_with_a_tolerance() {
 }
 
 /// Each benchmark at a small size, and the setting that sabotages it. `lifeguard` takes none.
-const BENCHMARKS: [(&str, &str, &str); 9] = [
+const BENCHMARKS: [(&str, &str, &str); 10] = [
     ("convergence", "--nodes 4", "config.gossip_burst=0"),
     ("detection", "--nodes 4", "config.probe_interval=3s"),
     ("partition", "--nodes 4", "config.reconnect_interval=200s"),
@@ -218,6 +218,11 @@ const BENCHMARKS: [(&str, &str, &str); 9] = [
         "healing",
         "--nodes 4 --items 5 --backlogs events --bandwidths 1000",
         "config.wires=memberlist",
+    ),
+    (
+        "bystanders",
+        "--nodes 10 --ailments calm",
+        "config.refusal_timeout=8s",
     ),
     (
         "lifeguard",
@@ -390,6 +395,31 @@ fn a_collapse_fails_the_benchmark_of_faults() {
             .unwrap()
             .ends_with("failed")
     );
+}
+
+#[test]
+fn each_target_of_the_bystanders_fails_when_it_is_sabotaged() {
+    let project = Project::new();
+    let bench = "bench bystanders --nodes 10 --ailments";
+    project.expect(0, &format!("{bench} calm"));
+    let cut_off = "--set fault.3={at='50s',for='60s',partition.side=0}";
+    for (sabotage, wanted) in [
+        (
+            "calm --set network.latency=210ms".to_owned(),
+            "expected 200 ms at most",
+        ),
+        (
+            format!("calm --set config.refusal_timeout=5m {NO_DETECTION}"),
+            "not known to all",
+        ),
+        (
+            format!("calm {cut_off}"),
+            "healthy members were marked as failed",
+        ),
+    ] {
+        let errors = project.expect(1, &format!("{bench} {sabotage}"));
+        assert!(errors.contains(wanted), "{sabotage}: {errors}");
+    }
 }
 
 #[test]
