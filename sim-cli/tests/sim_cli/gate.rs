@@ -262,6 +262,19 @@ fn every_benchmark_and_gate_has_a_sabotaged_run() {
 }
 
 #[test]
+fn every_benchmark_has_stored_figures() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../sim/benchmarks.json");
+    let stored: Value = serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
+    for (name, ..) in BENCHMARKS {
+        let figures = stored[name]["statistics"].as_object();
+        assert!(
+            figures.is_some_and(|figures| !figures.is_empty()),
+            "add {name} to .ci/benchmarks.py, and run `RENEW=1 .ci/run benchmarks`"
+        );
+    }
+}
+
+#[test]
 fn a_limit_on_the_worst_case_fails_when_it_is_sabotaged() {
     let project = Project::new();
     let worst = "worst s.toml --set lasts=1m --figure detection --tries 0 --limit 30s";
