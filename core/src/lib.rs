@@ -198,7 +198,7 @@ pub use queries::pattern;
 pub use queries::responder::RespondError;
 pub use query::{Answer, QuerySummary};
 pub use query::{NoAnswer, Query, QueryFilters, QueryParams};
-pub use reachability::{Detour, PeerPath, Reachability, Side};
+pub use reachability::{Detour, PeerPath, Reachability, Side, SlowPeer, SlowSite};
 pub use stats::{Counters, QueueReport, QueueStats};
 pub use tags::Tags;
 pub use time::Instant;

@@ -247,6 +247,11 @@ pub(crate) const ADDRESS_BITS: u32 = 48;
 /// The bits of a position below those of the subnet: a /16 in IPv4, a /48 in IPv6.
 pub(crate) const HOST_BITS: u32 = 32;
 
+/// Returns the hash of the `region` tag in a position.
+pub(crate) const fn region_at(position: u64) -> u16 {
+    (position >> ADDRESS_BITS) as u16
+}
+
 /// Returns a member's position on the ring. This function is part of the wire format.
 pub(crate) fn ring_position(addr: SocketAddr, meta: &[u8]) -> u64 {
     let region = crate::tags::find(meta, "region").map_or(0, xxh3_64);

@@ -1,5 +1,6 @@
-//! What a node knows about partitions.
+//! What a node knows about partitions and slow peers.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
@@ -17,6 +18,14 @@ pub struct Reachability {
     /// A node tests only the paths that it uses, so in a large cluster this is a sample. It has at most 1,024
     /// entries, and none in a healthy cluster.
     pub detours: Vec<Detour>,
+    /// The live peers whose last answer took longer than the probe timeout, sorted by name. They get longer timeouts.
+    ///
+    /// This is a sample too, of at most 256 peers that have answered within 30 probe intervals. It need not list
+    /// the members of a [slow site](Self::slow_sites).
+    pub slow_peers: Vec<SlowPeer>,
+    /// The sites from which all recent answers took that long, sorted by region. If this node or its own link
+    /// is slow, every site seems so.
+    pub slow_sites: Vec<SlowSite>,
 }
 
 impl Reachability {
@@ -41,7 +50,8 @@ pub enum Side {
     /// More than half of the members that have not left, as in a healthy cluster.
     #[default]
     Majority,
-    /// At least one peer, but at most half of those members. Failed members count until they are reaped.
+    /// At least one peer, but at most half of those members. A failed member counts until it is reaped, or
+    /// a new member takes its place.
     Minority,
     /// None of its peers. The node may go on listing them as alive for a long time.
     CutOff,
@@ -69,6 +79,26 @@ pub struct Detour {
     pub path: PeerPath,
     /// The time since the direct path was given up.
     pub age: Duration,
+}
+
+/// A peer that answers late.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SlowPeer {
+    /// The peer's name.
+    pub member: Name,
+    /// How long its recent answers took, up to four probe intervals.
+    pub round_trip: Duration,
+}
+
+/// The members with one `region` tag, which all answer late.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SlowSite {
+    /// Their `region` tag, or `None` for the members without one.
+    pub region: Option<String>,
+    /// How long their recent answers took, up to four probe intervals.
+    pub round_trip: Duration,
 }
 
 /// How a node's datagrams reach a peer.

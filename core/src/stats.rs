@@ -253,6 +253,8 @@ counters! {
     evicted_detours,
     /// Tunnels that were closed to make room for others.
     evicted_tunnels,
+    /// Acks that took longer than the probe timeout.
+    late_acks,
 }
 
 /// Statistics of one broadcast queue.

@@ -91,5 +91,7 @@ pub use serf_core::{
     Versions,
 };
 pub use serf_core::{ClusterState, ClusterValue, NodeState, StateScope, StateValue, StateWrites};
-pub use serf_core::{Detour, Dissemination, GossipReason, PeerPath, Reachability, Side};
+pub use serf_core::{
+    Detour, Dissemination, GossipReason, PeerPath, Reachability, Side, SlowPeer, SlowSite,
+};
 pub use serf_core::{Exclusion, QueryFilters, Request, UnknownWires, Wire, Wires, tags};

@@ -68,7 +68,9 @@ impl Roots {
         established
             .chain(recent)
             .filter_map(|it| Some((it.slot, it.record(members)?)))
-            .filter(|(_, it)| it.profile.batches && !it.is_leaving())
+            .filter(|(_, it)| {
+                it.profile.batches && !it.is_leaving() && !cx.is_ailing(it.profile.addr)
+            })
             .filter(|(_, it)| !tree.is_unresponsive(it.profile.id, cx))
             .nth(rank)
     }

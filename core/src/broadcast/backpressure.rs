@@ -1,6 +1,9 @@
 //! Tells senders when the queues of the links are too long.
 
+use core::time::Duration;
+
 use super::Broadcast;
+use super::congestion::queueing_limit;
 use super::link::{Link, MAX_QUEUED_BYTES};
 use super::tree::{self, Child};
 use crate::context::Cx;
@@ -26,15 +29,27 @@ impl Broadcast {
             child.site.is_some_and(is_remote)
                 && self.links.get(child.id).and_then(is_backlogged) == Some(true)
         };
-        self.most_children(is_backlogged) || self.children.iter().any(is_slow_site)
+        self.most_children(is_backlogged)
+            || self.children.iter().any(is_slow_site)
+            || self.is_saturated(cx.params.probe_interval, cx)
     }
 
-    /// Refuses a new broadcast if the queues are half full. The other half is for forwarding.
+    /// Refuses a new broadcast if the queues are half full, or if senders have ignored a full uplink for a probe
+    /// interval. The rest of the room, and of an item's lifetime, is for forwarding.
     pub(crate) fn check_capacity(&self, cx: &Cx) -> Result<(), CommandError> {
-        if self.most_children(|link| Some(link.backlog(cx)? > MAX_QUEUED_BYTES / 2)) {
+        let is_full = |link: &Link| Some(link.backlog(cx)? > MAX_QUEUED_BYTES / 2);
+        if self.most_children(is_full) || self.is_saturated(cx.params.probe_interval * 2, cx) {
             return Err(CommandError::Overloaded);
         }
         Ok(())
+    }
+
+    /// Returns true if this node's own link is full, and items have waited for longer than `age`. That shows first on
+    /// the links that forward the most, which need not be those to its children.
+    fn is_saturated(&self, age: Duration, cx: &Cx) -> bool {
+        let is_queueing = |link: &Link| Some(link.round_trip.queueing() > queueing_limit(cx) / 4);
+        let is_behind = |link: &Link| link.backlog(cx).is_some() && link.queue_age(cx.now) > age;
+        self.most_children(is_queueing) && self.links.active().any(is_behind)
     }
 
     /// Returns true if `test` holds for most of the children that it judges. One slow receiver thus slows no

@@ -8,11 +8,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
-use crate::context::lag::Allowance;
+use crate::context::delay::TIMEOUT_MARGIN;
 use crate::time::Instant;
-
-/// The least that a timeout adds to the round-trip time. It absorbs scheduling delays.
-pub(super) const TIMEOUT_MARGIN: Duration = Duration::from_millis(20);
 
 /// Acks that are this many times closer together than their packets have waited for a paused peer.
 const BACKLOG_FACTOR: u32 = 8;
@@ -118,14 +115,14 @@ impl RoundTrip {
         self.smoothed + (self.variation * 4).max(TIMEOUT_MARGIN)
     }
 
-    /// Returns the timeout of a packet that was sent at `sent`, into a queue that other links have met.
-    pub(super) fn timeout_with(&self, allowance: Allowance, sent: Instant) -> Duration {
-        self.timeout().max(self.shortest + allowance.at(sent))
-    }
-
     /// Returns how much longer a flight has taken than the shortest, or than expected.
     pub(super) fn excess(&self, flight: Flight) -> Duration {
         flight.round_trip().saturating_sub(self.shortest)
+    }
+
+    /// Returns how much of the smoothed round-trip time is spent in queues.
+    pub(super) fn queueing(&self) -> Duration {
+        self.measured().saturating_sub(self.shortest)
     }
 
     /// Returns how long an ack may take after that of the packet ahead of it.

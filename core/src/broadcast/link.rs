@@ -14,7 +14,7 @@ use super::congestion::{Flight, RoundTrip, Window, queueing_limit};
 use super::item::Item;
 use super::ring::Sector;
 use crate::context::Cx;
-use crate::context::lag::Allowance;
+use crate::context::delay::Place;
 use crate::context::peer::Peer;
 use crate::time::Instant;
 use crate::wire::message::{Class, Payload, Topic};
@@ -80,7 +80,8 @@ pub(super) struct Link {
     queued_bytes: usize,
     in_flight: VecDeque<InFlight>,
     pub(super) round_trip: RoundTrip,
-    pub(super) allowance: Allowance,
+    /// Whether its last packet has taken a detour.
+    pub(super) is_detoured: bool,
     window: Window,
     last_sent: Instant,
     /// Whether the last packet with items was a large one. Small ones neither fill a queue nor wait for it.
@@ -99,15 +100,16 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(peer: Peer, expected_round_trip: Duration) -> Self {
+    pub(super) fn new(peer: Peer, cx: &Cx) -> Self {
+        let usual = cx.usual_round_trip(Place::of_link(&peer, cx));
         Self {
             peer,
             scheduled: false,
             queue: VecDeque::new(),
             queued_bytes: 0,
             in_flight: VecDeque::new(),
-            round_trip: RoundTrip::guess(expected_round_trip),
-            allowance: Allowance::default(),
+            round_trip: RoundTrip::guess(usual),
+            is_detoured: false,
             window: Window::default(),
             last_sent: Instant::ZERO,
             is_loading: false,
@@ -199,16 +201,11 @@ impl Link {
         self.in_flight.back().map_or(&[], |packet| &packet.items)
     }
 
-    /// Handles an ack, and returns the packet's items that have not been sent again. `expected` is the round-trip
-    /// time of a new link.
-    pub(super) fn on_ack(
-        &mut self,
-        seq: u32,
-        flight: Flight,
-        expected: Duration,
-        cx: &Cx,
-    ) -> Vec<Item> {
-        let queueing = self.round_trip.on_ack(flight, expected);
+    /// Handles an ack, and returns the packet's items that have not been sent again.
+    pub(super) fn on_ack(&mut self, seq: u32, flight: Flight, cx: &Cx) -> Vec<Item> {
+        let queueing = self
+            .round_trip
+            .on_ack(flight, cx.usual_round_trip(Place::of_link(&self.peer, cx)));
         self.adjust_window(queueing, flight, cx);
         self.timeouts = 0;
         self.unanswered_since = None;
@@ -259,16 +256,35 @@ impl Link {
         if self.is_silent() && self.queue.front().is_some_and(is_spare) {
             return Some(oldest.sent + cx.time_of_probes(1));
         }
-        let timeout = self.round_trip.timeout_with(self.allowance, oldest.sent);
+        let place = Place::of_link(&self.peer, cx);
+        let timeout = self.round_trip.timeout().max(self.least_timeout(place, cx));
         let failures = self.timeouts.max(self.losses);
         let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);
         let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
         // The late acks of an overloaded peer must not delay a retransmission until the items expire.
-        let longest = cx.params.probe_interval * LIFETIME_PROBES / 2 + cx.lag() / 2;
+        let longest = cx.params.probe_interval * LIFETIME_PROBES / 2 + cx.lag(place) / 2;
         // While the packets ahead of it are arriving, this one is probably in the same queue.
         let in_turn = self.last_progress + self.round_trip.timeout_between_acks();
         let due = in_turn.max(oldest.sent + timeout.max(backoff));
         Some(due.min(oldest.sent + longest))
+    }
+
+    /// Returns the timeout that allows for queues which the round-trip estimate may not have met yet.
+    fn least_timeout(&self, place: Place, cx: &Cx) -> Duration {
+        let mut least = cx.measured_delay(place).max(cx.relay_backoff());
+        // Many links share the queue of a relay.
+        if self.is_detoured {
+            least = least.max(self.round_trip.measured() + queueing_limit(cx));
+        }
+        // A burst follows a partition, and early timeouts would multiply it.
+        if self.round_trip.measured().is_zero()
+            && cx
+                .partition
+                .has_reunited(cx.params.probe_interval * LIFETIME_PROBES, cx)
+        {
+            least = least.max(cx.params.probe_timeout);
+        }
+        least
     }
 
     /// Requeues the packets that have timed out. Adds to `reclaimed` the items that this peer is no
@@ -311,7 +327,8 @@ impl Link {
             let items = in_flight.chain(&mut self.queue);
             reclaimed.extend(items.filter_map(|item| item.reclaim(position)));
         }
-        let lifetime = cx.params.probe_interval * LIFETIME_PROBES + cx.lag();
+        let lifetime =
+            cx.params.probe_interval * LIFETIME_PROBES + cx.lag(Place::of_link(&self.peer, cx));
         // No other mechanism recovers a repair, and one lost fragment would waste all others.
         let is_progressing = cx.now < self.last_progress + lifetime;
         while let Some(oldest) = self.queue.front()
@@ -357,6 +374,11 @@ impl Link {
         self.timeouts = 0;
         self.losses = 0;
         self.unanswered_since = None;
+    }
+
+    /// Returns `true` if a packet has timed out since the last ack.
+    pub(super) const fn has_timed_out(&self) -> bool {
+        self.timeouts > 0
     }
 
     pub(super) const fn is_silent(&self) -> bool {

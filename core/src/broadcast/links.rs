@@ -4,18 +4,17 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
-use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::acks::PendingAck;
-use super::congestion::{Flight, TIMEOUT_MARGIN, queueing_limit};
+use super::congestion::{Flight, queueing_limit};
 use super::item::Item;
 use super::link::{LIFETIME_PROBES, Link};
 use super::ring::Sector;
 use crate::context::Cx;
+use crate::context::delay::{PEER_MEMORY_PROBES, Place, Seen, TIMEOUT_MARGIN};
 use crate::context::dest::Dest;
-use crate::context::lag::SharedDelay;
 use crate::context::outbox::Output;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
@@ -30,9 +29,6 @@ const MAX_LINKS: usize = 512;
 /// Members within this many places on the ring get links beyond that limit. A minority would otherwise use
 /// up its links on the other side.
 pub(super) const NEAR: usize = 128;
-
-/// Probe intervals for which an idle link keeps its round-trip estimate.
-const IDLE_PROBES: u32 = 30;
 
 /// Bytes of a packet that are not items: the packet's header and that of the hop.
 pub(super) const HOP_OVERHEAD: usize = 40;
@@ -64,11 +60,20 @@ impl Peer {
 /// A peer whose link has just timed out.
 #[derive(Debug)]
 pub(crate) struct SilentPeer {
-    pub(super) id: PeerId,
-    pub(super) position: u64,
+    pub(crate) id: PeerId,
+    pub(crate) position: u64,
     pub(crate) addr: SocketAddr,
     /// The timeouts since its last ack.
     pub(crate) timeouts: u8,
+}
+
+/// What an ack has acknowledged.
+#[derive(Debug)]
+pub(super) struct Acked {
+    pub(super) peer: PeerId,
+    pub(super) position: u64,
+    pub(super) items: Vec<Item>,
+    pub(super) begins_to_lag: bool,
 }
 
 /// A packet that a link wants sent.
@@ -102,12 +107,6 @@ pub(super) struct Links {
     /// Packets without an ack. They stay after their timeout, so that a late ack still corrects
     /// the round-trip estimate.
     unacked: BTreeMap<u32, (PeerId, Instant)>,
-    /// A decaying maximum of the probes' round-trip times: the estimate for a new link.
-    expected_round_trip: Duration,
-    /// A queue for which all timeouts allow. Otherwise each link would add retransmissions to it.
-    shared_queue: SharedDelay,
-    /// Until then, the return of another failed member means that a partition has healed.
-    healing_until: Instant,
 }
 
 impl Links {
@@ -126,20 +125,6 @@ impl Links {
         }
     }
 
-    /// Notes that a failed member is alive again. If several are, a partition has healed, and a burst of traffic
-    /// follows on paths that no link has measured. Early timeouts would multiply it. Returns `true` in that case.
-    #[inline]
-    pub(super) fn on_revival(&mut self, cx: &Cx) -> bool {
-        let interval = cx.params.probe_interval;
-        let is_healing = cx.now < self.healing_until;
-        if is_healing {
-            let allowance = &mut self.shared_queue.allowance;
-            allowance.raise(cx.params.probe_timeout, cx.now, interval);
-        }
-        self.healing_until = cx.now + interval;
-        is_healing
-    }
-
     pub(super) fn resend(&mut self, peer: PeerId, cx: &mut Cx) {
         if let Some(link) = self.by_peer.get_mut(&peer) {
             link.resend();
@@ -147,21 +132,10 @@ impl Links {
         }
     }
 
-    /// Lengthens the timeout of a packet that has just taken a detour. Many links share the queue of its relay.
-    pub(super) fn on_detour(&mut self, peer: PeerId, cx: &Cx) {
+    pub(super) fn on_detour(&mut self, peer: PeerId) {
         if let Some(link) = self.by_peer.get_mut(&peer) {
-            let delay = queueing_limit(cx).max(link.allowance.at(cx.now));
-            link.allowance
-                .raise(delay, cx.now, cx.params.probe_interval);
+            link.is_detoured = true;
         }
-    }
-
-    /// Learns from a probe. One late ack is more likely a pause than a distant peer, so the estimate
-    /// rises in steps.
-    pub(super) fn on_probe(&mut self, round_trip: Duration) {
-        let before = self.expected_round_trip;
-        let decayed = before - before / 16;
-        self.expected_round_trip = round_trip.clamp(decayed, before * 2 + TIMEOUT_MARGIN);
     }
 
     /// Queues an item for a peer, or counts a drop.
@@ -172,12 +146,12 @@ impl Links {
             cx.counters.link_drops += 1;
             return;
         }
-        let new = || Box::new(Link::new(peer.clone(), self.expected_round_trip));
-        let link = self.by_peer.entry(peer.id).or_insert_with(new);
+        let new = |cx: &Cx| Box::new(Link::new(peer.clone(), cx));
+        let link = self.by_peer.entry(peer.id).or_insert_with(|| new(cx));
         if link.peer.legacy.is_some() != peer.legacy.is_some() {
             // The member was upgraded or downgraded, and cannot read what is queued for it.
             cx.counters.link_drops += link.items().count() as u64;
-            *link = new();
+            *link = new(cx);
         }
         self.active.insert(peer.id);
         link.peer = peer;
@@ -189,21 +163,13 @@ impl Links {
     pub(super) fn transmit(&mut self, peer: PeerId, cx: &mut Cx) -> Option<Transmission> {
         let link = self.by_peer.get_mut(&peer)?;
         link.scheduled = false;
-        link.allowance = self.shared_queue.allowance;
-        // A link that has measured its path needs no assumption about it.
-        let is_new = link.round_trip.measured().is_zero();
-        let lag = if is_new { cx.lag() } else { cx.measured_lag() };
-        let delay = lag.max(cx.relay_backoff());
-        if delay > link.allowance.at(cx.now) {
-            link.allowance
-                .raise(delay, cx.now, cx.params.probe_interval);
-        }
         let to = link.peer.dest;
         let room = link.peer.room(cx);
         let ready = link.ready_at(room, cx).is_some_and(|at| at <= cx.now);
         let transmission = ready.then(|| {
             let seq = cx.take_seq();
             self.unacked.insert(seq, (peer, cx.now));
+            link.is_detoured = false;
             let legacy = link.peer.legacy.clone();
             let items = link.transmit(seq, room, cx);
             let content = match legacy {
@@ -236,24 +202,30 @@ impl Links {
         transmission
     }
 
-    /// Handles an ack. Returns the peer's position and the acknowledged items, or `None` if no
-    /// link has sent such a packet.
-    pub(super) fn on_ack(&mut self, seq: u32, cx: &mut Cx) -> Option<(u64, Vec<Item>)> {
+    /// Handles an ack. Returns `None` if no link has sent such a packet.
+    pub(super) fn on_ack(&mut self, seq: u32, cx: &mut Cx) -> Option<Acked> {
         let (peer, sent) = self.unacked.remove(&seq)?;
         let link = self.by_peer.get_mut(&peer)?;
         let flight = Flight {
             sent,
             acked: cx.now,
         };
-        let addr = link.peer.dest.addr;
-        cx.on_round_trip(addr, cx.now.since(sent));
-        let waited = link.round_trip.excess(flight);
-        if waited >= queueing_limit(cx) / 2 {
-            self.shared_queue
-                .on_late_ack(addr, waited, cx.now, cx.params.probe_interval);
-        }
-        let is_filling_queue = link.is_bursting() && waited >= TIMEOUT_MARGIN / 2;
-        let items = link.on_ack(seq, flight, self.expected_round_trip, cx);
+        // The queue that a burst fills grows faster than acks can report it, so the first sign of it counts.
+        let tolerated = match link.is_bursting() {
+            true => TIMEOUT_MARGIN / 2,
+            false => queueing_limit(cx) / 2,
+        };
+        let seen = if link.round_trip.excess(flight) >= tolerated {
+            Seen::Queue
+        } else if link.has_timed_out() {
+            Seen::Timeout
+        } else {
+            Seen::Nothing
+        };
+        // On a detour, the relay may be the slow one.
+        let begins_to_lag = !link.is_detoured
+            && cx.on_round_trip(Place::of_link(&link.peer, cx), cx.now.since(sent), seen);
+        let items = link.on_ack(seq, flight, cx);
         if link.idle_since().is_some() {
             self.active.remove(&peer);
         }
@@ -262,26 +234,12 @@ impl Links {
         }
 
         schedule(link, cx);
-        let position = link.peer.position;
-        if is_filling_queue {
-            self.expect_queue(cx);
-        }
-        Some((position, items))
-    }
-
-    /// Lengthens all timeouts, because a burst has begun to fill a queue. That grows faster than acks can report, and
-    /// early timeouts would send the burst to each member behind it.
-    fn expect_queue(&mut self, cx: &Cx) {
-        let allowance = &mut self.shared_queue.allowance;
-        if allowance.at(cx.now) >= cx.params.probe_timeout {
-            return;
-        }
-        allowance.raise(cx.params.probe_timeout, cx.now, cx.params.probe_interval);
-        for peer in &self.active {
-            if let Some(link) = self.by_peer.get_mut(peer) {
-                link.allowance = *allowance;
-            }
-        }
+        Some(Acked {
+            peer,
+            position: link.peer.position,
+            items,
+            begins_to_lag,
+        })
     }
 
     /// Handles [`Timer::Link`]. Returns the items that need another forwarder, and adds to `silent`.
@@ -313,8 +271,10 @@ impl Links {
     /// Frees idle links, and stops waiting for old acks.
     pub(super) fn reap(&mut self, cx: &Cx) {
         let recent = |at: Instant, probes| cx.now.since(at) < cx.params.probe_interval * probes;
-        self.by_peer
-            .retain(|_, link| link.idle_since().is_none_or(|at| recent(at, IDLE_PROBES)));
+        self.by_peer.retain(|_, link| {
+            link.idle_since()
+                .is_none_or(|at| recent(at, PEER_MEMORY_PROBES))
+        });
         self.unacked
             .retain(|_, (_, sent)| recent(*sent, 2 * LIFETIME_PROBES));
     }

@@ -21,7 +21,6 @@ mod ring;
 mod tree;
 
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -231,15 +230,23 @@ impl Broadcast {
 
     /// Handles an ack. Returns false if no link expects it.
     pub(crate) fn on_ack(&mut self, ack: HopAck, members: &Members, cx: &mut Cx) -> bool {
-        let Some((position, items)) = self.links.on_ack(ack.seq, cx) else {
+        let Some(acked) = self.links.on_ack(ack.seq, cx) else {
             return false;
         };
-        for mut item in items {
+        // A prompt answer to this ping shows that the peer had only paused.
+        if acked.begins_to_lag
+            && let Some(slot) = self.slot_of(acked.peer, acked.position, members)
+            && let Some(record) = members.get(slot)
+        {
+            let seq = cx.take_seq();
+            cx.ping(seq, &record.profile.name, cx.dest(&record.profile));
+        }
+        for mut item in acked.items {
             for awaited in &mut self.awaited {
                 awaited.acks += u32::from(item.command == Some(awaited.id));
             }
             if ack.partial
-                && let Some((item, sector)) = item.reclaim(position)
+                && let Some((item, sector)) = item.reclaim(acked.position)
             {
                 self.bypass(&item, sector, members, cx);
             }
@@ -258,15 +265,20 @@ impl Broadcast {
         silent
     }
 
-    /// Returns the slot of a silent peer, if it is on the ring.
-    pub(crate) fn slot_of(&mut self, peer: &SilentPeer, members: &Members) -> Option<Slot> {
+    /// Returns the slot of a peer, if it is on the ring.
+    pub(crate) fn slot_of(
+        &mut self,
+        peer: PeerId,
+        position: u64,
+        members: &Members,
+    ) -> Option<Slot> {
         let ring = self.ring.view(members.table());
         let sector = Sector {
-            after: peer.position.wrapping_sub(1),
+            after: position.wrapping_sub(1),
             span: 1,
         };
         let mut profiles = ring.members(sector).map(|index| &ring.get(index).profile);
-        let profile = profiles.find(|profile| profile.id == peer.id)?;
+        let profile = profiles.find(|profile| profile.id == peer)?;
         members.table().find((&profile.name).into())
     }
 
@@ -276,8 +288,8 @@ impl Broadcast {
     }
 
     /// Notes that the last packet for a peer has taken a detour.
-    pub(crate) fn on_detour(&mut self, peer: PeerId, cx: &Cx) {
-        self.links.on_detour(peer, cx);
+    pub(crate) fn on_detour(&mut self, peer: PeerId) {
+        self.links.on_detour(peer);
     }
 
     fn bypass(&mut self, item: &Item, sector: Sector, members: &Members, cx: &mut Cx) {
@@ -324,11 +336,6 @@ impl Broadcast {
         self.reassembly.insert(fragment, cx.now)
     }
 
-    /// Records a probe's round-trip time, from which new links take their first timeout.
-    pub(crate) fn on_probe(&mut self, round_trip: Duration) {
-        self.links.on_probe(round_trip);
-    }
-
     /// Refuses a command if too many are waiting for their broadcast.
     pub(crate) fn check_awaited(&self) -> Result<(), CommandError> {
         if self.awaited.len() >= MAX_COMMANDS {
@@ -343,12 +350,6 @@ impl Broadcast {
     /// would then drop most of the next burst.
     pub(crate) fn on_return(&mut self, peer: PeerId) {
         self.links.on_return(peer);
-    }
-
-    /// Handles a member that had failed, and is alive again. Returns `true` if it is one of several.
-    #[inline]
-    pub(crate) fn on_revival(&mut self, cx: &Cx) -> bool {
-        self.links.on_revival(cx)
     }
 
     /// Returns the eligible members next to this node on the ring, which are probably close on the network too.

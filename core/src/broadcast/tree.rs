@@ -8,18 +8,21 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::congestion::TIMEOUT_MARGIN;
 use super::item::Item;
 use super::link::Link;
 use super::links::{Links, NEAR};
 use super::ring::{RingView, Sector};
 use crate::context::Cx;
+use crate::context::delay::TIMEOUT_MARGIN;
 use crate::context::peer::{Peer, PeerId};
 use crate::member::HOST_BITS;
 use crate::membership::table::record::{Record, State};
 
 /// A child is bypassed if its link is this many times slower than its successor's.
 const SLOW_FACTOR: u32 = 4;
+
+/// The members after a slow child that may take its range. If they are slow too, so is the path to all of them.
+const SUCCESSORS: usize = 2;
 
 /// Payloads in each of the two generations of [`Forwarded`].
 const FORWARDED_PAYLOADS: usize = 2048;
@@ -53,8 +56,9 @@ pub(super) fn cover(
             let next = ring.get(members.start + 1);
             // A sector cannot separate two members at one position, so this node sends to both.
             let shares_position = next.profile.position == child.profile.position;
-            let yields_range =
-                shares_position || (members.start == first && is_faster(next, child, links, cx));
+            let successors = (members.start + 1..members.end.min(first + 1 + SUCCESSORS))
+                .map(|index| ring.get(index));
+            let yields_range = shares_position || is_slower(child, successors, links, cx);
             if !yields_range {
                 break;
             }
@@ -90,12 +94,18 @@ pub(super) fn cover(
     children
 }
 
-/// Returns true if `successor` is a clearly better forwarder than `child`. Comparing two neighbours
+/// Returns true if one of its `successors` is a clearly better forwarder than `child`. Comparing neighbours
 /// tells a slow member from a distant one.
-fn is_faster(successor: &Record, child: &Record, links: &Links, cx: &Cx) -> bool {
+fn is_slower<'a>(
+    child: &Record,
+    mut successors: impl Iterator<Item = &'a Record>,
+    links: &Links,
+    cx: &Cx,
+) -> bool {
     let delay = forwarding_delay(child, links, cx).unwrap_or(Duration::MAX);
     let beats = |other| other * SLOW_FACTOR + TIMEOUT_MARGIN < delay;
-    beats(Duration::ZERO) && forwarding_delay(successor, links, cx).is_some_and(beats)
+    beats(Duration::ZERO)
+        && successors.any(|other| forwarding_delay(other, links, cx).is_some_and(beats))
 }
 
 /// Returns the delay of the link to a member; `None` if the member should not forward.
@@ -103,10 +113,14 @@ fn forwarding_delay(member: &Record, links: &Links, cx: &Cx) -> Option<Duration>
     if member.state() != State::Alive {
         return None;
     }
+    let late = match cx.is_ailing(member.profile.addr) {
+        true => cx.params.probe_timeout,
+        false => cx.peer_delay(member.profile.addr) / 2,
+    };
     match links.get(member.profile.id) {
         Some(link) if link.is_silent() => None,
-        Some(link) => Some(link.delay(cx.now)),
-        None => Some(Duration::ZERO),
+        Some(link) => Some(late.max(link.delay(cx.now))),
+        None => Some(late),
     }
 }
 

@@ -2,15 +2,14 @@
 //!
 //! - `timers`: all deadlines
 //! - `outbox`: pending actions
-//! - `lag`, `lag_warnings`: how slow the network is at present
-//! - `backoff`: the same for an overloaded relay
+//! - `delay`: how late the answers of a peer or a site may be
+//! - `partition`: the sides of the latest partition
 //! - `dest`, `peer`, `query`: the values that actions carry
 
-mod backoff;
+pub(crate) mod delay;
 pub(crate) mod dest;
-pub(crate) mod lag;
-mod lag_warnings;
 pub(crate) mod outbox;
+pub(crate) mod partition;
 pub(crate) mod peer;
 pub(crate) mod query;
 pub(crate) mod timers;
@@ -21,10 +20,10 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::delay::Delays;
 use self::dest::Dest;
-use self::lag::{Allowance, SharedDelay, TimedPings};
-use self::lag_warnings::LagWarnings;
 use self::outbox::{Outbox, Output};
+use self::partition::Partition;
 use self::peer::PeerId;
 use self::timers::Timers;
 use crate::action::{CommandId, Outcome};
@@ -63,16 +62,12 @@ pub(crate) struct Cx {
     pub(crate) batches: bool,
     /// The bytes of a packet that remain after the label and encryption.
     pub(crate) packet_capacity: usize,
-    lag: SharedDelay,
-    expected_lag: Allowance,
+
     pub(crate) outbox: Outbox,
     pub(crate) timers: Timers,
     pub(crate) counters: Counters,
-    timed_pings: TimedPings,
-    /// Until then a late ack prolongs the expected lag, and no other begins.
-    expected_lag_limit: Instant,
-    lag_warnings: LagWarnings,
-    relay_delay: SharedDelay,
+    pub(crate) delays: Delays,
+    pub(crate) partition: Partition,
     next_command: u64,
     pub(crate) run_id: Option<u32>,
     pub(crate) release: Option<crate::member::release::Release>,
@@ -104,15 +99,11 @@ impl Cx {
             tree: false,
             batches: false,
             packet_capacity: params.packet_budget,
-            lag: SharedDelay::default(),
             outbox: Outbox::new(params.max_pending_actions),
             timers: Timers::new(),
             counters: Counters::default(),
-            timed_pings: TimedPings::default(),
-            expected_lag: Allowance::default(),
-            expected_lag_limit: Instant::ZERO,
-            lag_warnings: LagWarnings::default(),
-            relay_delay: SharedDelay::default(),
+            delays: Delays::default(),
+            partition: Partition::default(),
             next_command: 0,
             run_id: None,
             release: None,
@@ -152,7 +143,7 @@ impl Cx {
     }
 
     pub(crate) fn ping(&mut self, seq: u32, target: &Name, to: Dest) {
-        self.time_ping(seq, to.addr, self.now);
+        self.delays.pings.insert(seq, target, to.addr, self.now);
         self.push(Output::Ping {
             seq,
             target: target.clone(),

@@ -5,8 +5,7 @@
 //! outages.
 //!
 //! A token bucket limits the rate. It gains one round per interval and holds `gossip_burst` rounds.
-//! When it is empty the node sends once per interval, so packets are full under load. While the network
-//! [lags](Cx::measured_lag), it sends even less often.
+//! When it is empty the node sends once per interval, so packets are full under load.
 
 use core::time::Duration;
 
@@ -63,11 +62,11 @@ impl Pace {
     /// Returns the time of the next periodic round, which is always allowed.
     pub(super) fn free_round(&self, cx: &Cx) -> Instant {
         let interval = nanos(cx.params.gossip_interval);
-        let earliest = cx.now + cx.measured_lag() / 4;
-        let rounds = if earliest < self.phase {
+
+        let rounds = if cx.now < self.phase {
             0
         } else {
-            nanos(earliest.since(self.phase)) / interval + 1
+            nanos(cx.now.since(self.phase)) / interval + 1
         };
         self.phase + Duration::from_nanos(rounds.saturating_mul(interval))
     }
@@ -78,8 +77,7 @@ impl Pace {
         let Some(more) = cx.params.gossip_burst.checked_sub(1) else {
             return false;
         };
-        cx.measured_lag().is_zero()
-            && self.spent <= at + cx.params.gossip_interval * u32::from(more)
+        self.spent <= at + cx.params.gossip_interval * u32::from(more)
     }
 }
 

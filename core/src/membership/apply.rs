@@ -148,6 +148,7 @@ impl Members {
         let profile = self.intern(name, alive);
         let record = Record::new(profile, alive.incarnation, State::Alive);
         let slot = self.table.insert(record);
+        self.count_replacement(None, Some(State::Alive));
         // Its intent may have arrived first.
         if let Some(intent) = self.intents.take(name) {
             self.transition(slot, Transition::Intent(intent), cx);

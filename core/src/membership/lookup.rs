@@ -1,10 +1,12 @@
 //! Operations of the context that need a member's record.
 
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use super::Members;
 use super::table::record::Record;
 use crate::context::Cx;
+use crate::context::delay::Place;
 use crate::context::dest::Dest;
 use crate::context::outbox::Output;
 use crate::event::{Cause, MemberEvent, MemberEventKind};
@@ -70,6 +72,13 @@ impl Cx {
 }
 
 impl Members {
+    /// Returns how much longer than usual a ping waits for a member.
+    #[inline]
+    pub(crate) fn lag(&self, slot: Slot, cx: &Cx) -> Duration {
+        let lag = |record: &Record| cx.lag(Place::of_member(slot, &record.profile, cx));
+        self.get(slot).map_or(Duration::ZERO, lag)
+    }
+
     /// Returns `true` if a member's `region` tag differs from this node's.
     pub(crate) fn is_in_other_region(&self, slot: Slot, cx: &Cx) -> bool {
         let own = &self.own(cx).profile;

@@ -13,7 +13,9 @@
 //! - `intents`, `pending_intents`: joins and leaves
 //! - `admission`, `bans`, `excluded`: nodes that may not be members
 //! - `reap`: removing departed members
+//! - `replacements`: the failed members that no longer count as missing
 //! - `restored`: members that are known only from a snapshot
+//! - `slow`: the members and sites that lag, by name
 //! - `delta`: the table as a data set for repair
 //! - `lookup`, `order`, `scaling`: destinations, random orders and size-dependent limits
 
@@ -28,8 +30,10 @@ pub(crate) mod lookup;
 pub(crate) mod order;
 mod pending_intents;
 mod reap;
+mod replacements;
 mod restored;
 pub(crate) mod scaling;
+mod slow;
 pub(crate) mod suspicion;
 pub(crate) mod table;
 
@@ -46,7 +50,9 @@ use self::excluded::Excluded;
 pub(crate) use self::intents::IntentOutcome;
 use self::order::Order;
 use self::pending_intents::Intents;
+use self::replacements::Replacements;
 use self::suspicion::accuser::{Accuser, UnknownAccusers};
+use self::suspicion::isolation::Flapping;
 use self::suspicion::pings::Pings;
 use self::suspicion::set::Suspicions;
 use self::suspicion::verdicts::Rounds;
@@ -85,6 +91,8 @@ pub(crate) struct Members {
     pub(crate) former_addr: Option<SocketAddr>,
     /// Members to be pruned once they have left, with their expected time of departure.
     prunes: Vec<(Instant, Name)>,
+    flapping: Flapping,
+    replacements: Replacements,
 }
 
 /// A change to a member's record.
@@ -162,6 +170,8 @@ impl Members {
             restored_alive: 0,
             former_addr: None,
             prunes: Vec::new(),
+            flapping: Flapping::default(),
+            replacements: Replacements::default(),
         }
     }
 
@@ -240,8 +250,12 @@ impl Members {
     fn transition(&mut self, slot: Slot, next: Transition, cx: &mut Cx) {
         // Any new state ends the member's suspicion.
         let had_timer = !matches!(next, Transition::Intent(_)) && self.suspicions.remove(slot);
+        let before = self.table.get(slot).map(Record::state);
         match next {
             Transition::Alive { incarnation } => {
+                if before == Some(State::Suspect) {
+                    self.on_refuted_suspicion(slot, cx);
+                }
                 let gone = self.table.get(slot).filter(|it| !it.state().is_live());
                 // A revival withdraws the leave intent.
                 let withdrawn = gone.map(|it| it.intent.withdrawn());
@@ -250,13 +264,17 @@ impl Members {
                 if let Some(intent) = withdrawn {
                     self.table.set_intent(slot, intent, cx.now);
                 }
+
+                self.count_replacement(before, Some(State::Alive));
             }
             Transition::Suspect { incarnation } => {
                 self.table
                     .set_state(slot, State::Suspect, incarnation, cx.now);
+                self.check_for_outage(cx);
             }
             Transition::Gone { state, incarnation } => {
                 self.table.set_state(slot, state, incarnation, cx.now);
+                self.count_replacement(before, Some(state));
             }
             Transition::Intent(intent) => self.table.set_intent(slot, intent, cx.now),
         }
@@ -312,6 +330,11 @@ impl Members {
         let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
         let state = State::Left;
         self.transition(cx.me, Transition::Gone { state, incarnation }, cx);
+    }
+
+    /// Forgets the members that have stopped flapping.
+    pub(crate) fn reap_flapping(&mut self, cx: &Cx) {
+        self.flapping.reap(cx);
     }
 
     /// Releases unknown accusers once no update refers to them.

@@ -81,7 +81,8 @@ impl Members {
         self.suspicions.accusers_mut().for_each(&mut rename);
         accusers.for_each(rename);
         for &slot in slots {
-            self.table.remove(slot);
+            let before = self.table.remove(slot).map(|record| record.state());
+            self.count_replacement(before, None);
         }
         self.watch_suspicions(cx);
     }

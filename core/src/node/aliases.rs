@@ -7,6 +7,11 @@ use crate::time::Instant;
 use crate::wire::Wires;
 
 impl Node {
+    /// Does nothing. A warning of a lag counts only in an outage, so no experiment needs to mute it.
+    #[cfg(feature = "internal")]
+    #[doc(hidden)]
+    pub const fn mute_lag_warnings(&mut self) {}
+
     #[doc(hidden)]
     pub fn acquaint(&mut self, member: &Identity, wires: Wires) -> Result<(), CommandError> {
         self.insert_member(member, wires)

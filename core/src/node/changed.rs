@@ -16,7 +16,7 @@ use crate::membership::Source;
 use crate::membership::table::record::State;
 use crate::membership::{Change, Novelty};
 use crate::transport::exchange::Closed;
-use crate::transport::streams::Role;
+use crate::transport::streams::{REFUSAL_SEQ, Role};
 use crate::wire::message::{self, Alive, Message, Payload, SerfMessage, StateDelta};
 
 impl Node {
@@ -61,10 +61,7 @@ impl Node {
             Change::RefutedHere { accuser } => {
                 self.cx.counters.refutations += 1;
                 self.push_pull.on_refutation();
-                self.repair.sites.on_refutation(&self.cx);
-                if self.repair.sites.were_apart(&self.members) {
-                    self.cx.expect_lag();
-                }
+                self.cx.on_refutation();
                 let own = self.members.get(self.cx.me);
                 let incarnation = own.map_or(0, |own| own.incarnation);
                 self.cx.event(Event::Refuted {
@@ -95,22 +92,11 @@ impl Node {
         if came {
             self.batcher.on_arrival(id(), slot, &self.cx);
             if before == Some(State::Dead) {
-                self.on_revival(slot);
+                self.cx.on_return(slot, self.members.table().live());
             }
             self.report(slot, MemberEventKind::Join, cause);
         } else if updated {
             self.report(slot, MemberEventKind::Update, cause);
-        }
-    }
-
-    /// Handles the return of a failed member. Several at once are the end of a partition.
-    fn on_revival(&mut self, slot: Slot) {
-        self.repair.sites.on_return(slot, &self.cx);
-        if self.broadcast.on_revival(&self.cx) {
-            self.repair.expect_backlog(&self.cx);
-            if self.repair.sites.is_far(slot, &self.members, &self.cx) {
-                self.cx.expect_lag();
-            }
         }
     }
 
@@ -224,7 +210,7 @@ impl Node {
         if user_event_fits(message, self.packet_capacity()) {
             // Gossip would send a dozen copies over a full link, and repair sends about one.
             let has_repair = self.sends_by_tree() && !self.cx.params.push_pull_interval.is_zero();
-            if !(has_repair && self.cx.is_lagging()) {
+            if !(has_repair && self.cx.may_have_full_link()) {
                 self.gossip.queue_event(event, &mut self.cx);
             }
             return;
@@ -362,6 +348,9 @@ impl Node {
                 if result == Err(StreamFailure::Refused) {
                     let Self { cx, members, .. } = self;
                     members.on_refusal(&target, cx);
+                    if seq == REFUSAL_SEQ {
+                        members.on_late_refusal(&target, cx);
+                    }
                     self.detector.request_indirect_dials(seq, members, cx);
                 }
             }

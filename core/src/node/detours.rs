@@ -27,9 +27,8 @@ impl Node {
                 }
             }
             if silent.timeouts >= paths.timeouts_before_search(silent.addr, cx)
-                && !cx.is_lagging()
                 && paths.has_room_to_search(silent.addr, cx)
-                && let Some(slot) = broadcast.slot_of(&silent, members)
+                && let Some(slot) = broadcast.slot_of(silent.id, silent.position, members)
             {
                 paths.on_link_timeout(slot, members, cx);
             }

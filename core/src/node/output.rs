@@ -158,7 +158,11 @@ impl Node {
             }
             Output::Verify { seq, suspect } => {
                 let member = &self.members.get(suspect)?.profile;
-                self.cx.time_ping(seq, member.addr, self.cx.now);
+                let now = self.cx.now;
+                self.cx
+                    .delays
+                    .pings
+                    .insert(seq, &member.name, member.addr, now);
                 let envelope = &self.transport.envelope;
                 envelope.offer_primary_key(seq, member, &mut self.cx);
                 if self.members.needs_refusal(suspect, &self.cx) {
@@ -261,7 +265,7 @@ impl Node {
                 let detoured_before = self.cx.counters.detoured_datagrams;
                 let to = self.pack(|it| it.write_transmission(transmission, buf));
                 if self.cx.counters.detoured_datagrams > detoured_before {
-                    self.broadcast.on_detour(peer, &self.cx);
+                    self.broadcast.on_detour(peer);
                 }
                 sent(to)
             }

@@ -16,7 +16,7 @@ use crate::legacy::push_pull::listed_events;
 use crate::legacy::{Legacy, answer_versions};
 use crate::membership::Source;
 use crate::membership::same_endpoint;
-use crate::probe::{self, Acked};
+use crate::probe::{Acked, round_trips};
 use crate::push_pull::identify;
 use crate::push_pull::write::is_brief;
 use crate::secret;
@@ -171,7 +171,7 @@ impl Node {
             Message::Path(encoded) => self.on_path_message(encoded),
             Message::HopAck(ack) => {
                 self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
-                self.warn_of_lag();
+                self.share_delays();
                 self.flush_state();
             }
             Message::Recipient(_) | Message::BatchOffer(_) => {}
@@ -336,7 +336,8 @@ impl Node {
             .detector
             .on_ack(ack.seq, arrival, &self.members, &mut self.cx);
         if !matches!(acked, Acked::Direct { .. }) && arrival.is_direct() {
-            probe::time_ack(ack.seq, from, &self.members, &mut self.cx);
+            self.detector
+                .time_ack(ack.seq, from, &self.members, &mut self.cx);
         }
         match acked {
             // The round trip of a detour says nothing about the distance.
@@ -358,14 +359,12 @@ impl Node {
                 if let Some(record) = self.members.get(slot) {
                     let envelope = &mut self.transport.envelope;
                     envelope.on_probe_answered(&record.profile, cx);
+                    round_trips::on_probe_ack(slot, &record.profile, cx.now.since(sent), cx);
                     if is_idle {
                         self.push_pull.redial.on_idle_member(record, cx);
                     }
                 }
-                let round_trip = self.cx.now.since(sent);
-                self.cx.on_round_trip(from, round_trip);
-                self.warn_of_lag();
-                self.broadcast.on_probe(round_trip);
+                self.share_delays();
                 if let Some(theirs) = checksums {
                     self.on_checksums(theirs, |node| node.members.get(slot));
                 } else if !self.events.buffer.has_joined() {

@@ -7,7 +7,7 @@ use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::membership::table::record::{Record, State};
 use crate::reconcile::{Request, summarize};
-use crate::repair::{Applied, GAP_TIMEOUT_PROBES, MAX_BUDGET, gap_delay, watch_gaps};
+use crate::repair::{Applied, GAP_TIMEOUT_PROBES, MAX_BUDGET, gap_delay, sites, watch_gaps};
 use crate::wire::message::{Checksums, Payload, RepairMessage, RepairStep, SyncExtension, Topic};
 use crate::wire::native::Items;
 
@@ -155,10 +155,7 @@ impl Node {
     fn on_summary(&mut self, peer: &Peer, topic: Topic, summary: &[u8]) {
         let addr = peer.dest.addr;
         let is_neighbour = || {
-            let neighbours =
-                self.repair
-                    .sites
-                    .neighbours(&mut self.broadcast, &self.members, &self.cx);
+            let neighbours = sites::neighbours(&mut self.broadcast, &self.members, &self.cx);
             neighbours.iter().any(|neighbour| neighbour.id == peer.id)
         };
         if !self.repair.may_request(topic, addr, is_neighbour, &self.cx)
@@ -204,7 +201,7 @@ impl Node {
             self.send_repair(peer, topic, RepairStep::Continue, &[]);
         }
         if is_progress && self.repair.is_receiving_backlog(topic, &self.cx) {
-            self.cx.prolong_expected_lag();
+            self.cx.on_backlog();
             self.offer_to_neighbours(topic, Some(peer.id));
         }
     }
@@ -262,9 +259,7 @@ impl Node {
     }
 
     fn neighbours(&mut self) -> Vec<Peer> {
-        self.repair
-            .sites
-            .neighbours(&mut self.broadcast, &self.members, &self.cx)
+        sites::neighbours(&mut self.broadcast, &self.members, &self.cx)
     }
 
     fn random_neighbour(&mut self) -> Option<Peer> {
@@ -286,7 +281,7 @@ impl Node {
         let is_near = |slot, record: &Record| {
             record.state() == State::Alive
                 && record.profile.tree
-                && !self.repair.sites.is_far(slot, &self.members, &self.cx)
+                && !sites::is_far(slot, &self.members, &self.cx)
         };
         let near = self.repair_peer(self.members.random(key, &self.cx, is_near));
         near.or_else(|| self.random_repair_peer())

@@ -4,8 +4,9 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
+use crate::batch::SMALL_CLUSTER;
 use crate::keyring::report::KeyOperation;
-use crate::wire::message::{Class, Fragment, Hop, Message, Payload, SerfMessage};
+use crate::wire::message::{Class, Fragment, Hop, Message, Payload, RawName, SerfMessage};
 
 impl Node {
     #[inline(never)]
@@ -24,30 +25,37 @@ impl Node {
         }
     }
 
-    /// Warns a large cluster if the latest ack shows that some link is full.
+    /// Tells the cluster if the latest ack shows that this node is ailing, or that some link is full.
     #[inline]
-    pub(super) fn warn_of_lag(&mut self) {
-        if self.cx.has_found_full_link()
-            && self.uses_batches()
-            && self.cx.may_warn_among(self.members.table().live())
-            && !self.detector.stalls.are_frequent(&self.cx)
-            && let Some(lag) = self.cx.take_lag_warning()
+    pub(super) fn share_delays(&mut self) {
+        let members = self.members.table().live();
+        if let Some(delay) = self.cx.take_declaration(members) {
+            self.send_delay(delay, |from, millis, seq| Payload::Ailing {
+                from,
+                millis,
+                seq,
+            });
+        }
+        // In a small cluster, each node measures a lag in time.
+        if members > SMALL_CLUSTER
+            && let Some(lag) = self.cx.take_lag_warning(members)
         {
-            let name = self.cx.name.clone();
-            let warning = Payload::LagWarning {
-                from: (&name).into(),
-                millis: lag.as_millis().try_into().unwrap_or(u32::MAX),
-                seq: self.cx.take_seq(),
-            };
-            self.send_to_all(&warning);
+            self.send_delay(lag, |from, millis, seq| Payload::LagWarning {
+                from,
+                millis,
+                seq,
+            });
         }
     }
 
-    /// Stops this node from warning its cluster of a lag, for experiments that exaggerate a fault. A journal does not
-    /// record this call.
-    #[cfg(feature = "internal")]
-    pub const fn mute_lag_warnings(&mut self) {
-        self.cx.mute_lag_warnings();
+    #[cold]
+    fn send_delay(&mut self, delay: Duration, payload: fn(RawName<'_>, u32, u32) -> Payload<'_>) {
+        if self.cx.batches && self.cx.is_running() {
+            let name = self.cx.name.clone();
+            let millis = delay.as_millis().try_into().unwrap_or(u32::MAX);
+            let payload = payload((&name).into(), millis, self.cx.take_seq());
+            self.send_to_all(&payload);
+        }
     }
 
     /// `ack_to` is where the hop's ack goes, if the receipt for a direct message may travel with it.
@@ -124,8 +132,13 @@ impl Node {
                 self.on_linked_message(&message, kind, ack_to);
             }
             Some(Payload::LagWarning { from, millis, .. }) => {
-                if let Some(sender) = members.named(from).filter(|_| cx.batches) {
-                    cx.on_lag_warning(sender.profile.addr, Duration::from_millis(millis.into()));
+                if cx.batches && members.named(from).is_some() {
+                    cx.on_lag_warning(Duration::from_millis(millis.into()));
+                }
+            }
+            Some(Payload::Ailing { from, millis, .. }) => {
+                if cx.batches {
+                    members.on_ailing(from, Duration::from_millis(millis.into()), cx);
                 }
             }
             Some(Payload::Receipt(id)) => self.direct.on_result(id, Ok(()), cx),

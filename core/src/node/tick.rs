@@ -31,7 +31,7 @@ impl Node {
         }
         let now = self.cx.now;
         if now > expected {
-            self.compensate_stall(now.since(expected));
+            self.on_late_tick(now.since(expected));
         }
         let mut from = 0;
         while let Some((timer, next)) = self.cx.timers.take_due(from, now) {
@@ -102,6 +102,13 @@ impl Node {
         }
     }
 
+    #[inline]
+    fn on_late_tick(&mut self, late: Duration) {
+        self.cx.on_late_tick(late);
+        self.share_delays();
+        self.compensate_stall(late);
+    }
+
     /// Extends suspicions by the duration of a stall, during which refutations could not be
     /// received. A stall also lowers local health.
     fn compensate_stall(&mut self, late: Duration) {
@@ -153,10 +160,6 @@ impl Node {
         self.close_probe_stream();
         let may_wait = self.uses_batches();
         let Self { cx, members, .. } = self;
-        let is_far = |target| self.repair.sites.is_far(target, members, cx);
-        if self.detector.target().is_some_and(is_far) {
-            cx.on_far_silence();
-        }
         if self.detector.misses_nacks()
             && let Some(target) = self.detector.target()
         {
@@ -232,7 +235,8 @@ impl Node {
             self.members.rest();
         }
         self.broadcast.reap(&self.cx);
-        self.cx.reap_timed_pings();
+        self.cx.reap_delays();
+        self.members.reap_flapping(&self.cx);
         // A Lamport time without an event counts as a lost event, whose sender may be gone. The exception is a
         // cluster without gossiped events that this node joined without replay: the time may precede its join.
         let table = self.members.table();

@@ -80,13 +80,15 @@ impl Node {
             .dissemination(&self.members, &self.broadcast, &self.cx)
     }
 
-    /// Returns whether this node seems cut off or in a minority, and which peers it reaches only by a detour.
-    /// It may take time linear in the number of members.
+    /// Returns whether this node seems cut off or in a minority, and which peers it reaches only by a detour,
+    /// and which are slow. It may take time linear in the number of members.
     #[must_use]
     pub fn reachability(&self) -> Reachability {
         Reachability {
             side: self.detector.side(&self.members, &self.cx),
             detours: self.paths.detours(&self.members, &self.cx),
+            slow_peers: self.members.slow_peers(&self.cx),
+            slow_sites: self.members.slow_sites(&self.cx),
         }
     }
 

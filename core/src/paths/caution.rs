@@ -4,8 +4,6 @@
 //! turned out to work, each search first gives the direct path a few tries of its own. Behind a clean split there is
 //! nothing to find, so searches back off.
 
-use core::time::Duration;
-
 use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
@@ -14,16 +12,13 @@ use crate::time::Instant;
 /// Probe intervals for which a false alarm is remembered.
 const MEMORY_PROBES: u32 = 20;
 
-/// The direct challenges that precede a search during that time.
-const HEAD_START: u8 = 4;
-
 /// The longest backoff, in probe intervals.
 const MAX_BACKOFF_PROBES: u32 = 8;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Caution {
     until: Instant,
-    round_trip: Duration,
+
     /// The recent searches that found nothing, and the end of the backoff after them.
     fruitless: u32,
     last_fruitless: Instant,
@@ -49,29 +44,13 @@ impl Caution {
         cx.now < self.backoff_until
     }
 
-    /// Records that a direct path works after all, and how long a search has waited for that answer.
-    pub(super) fn on_false_alarm(&mut self, waited: Option<Duration>, cx: &Cx) {
-        if self.until <= cx.now {
-            self.round_trip = Duration::ZERO;
-        }
+    /// Records that a direct path works after all.
+    pub(super) fn on_false_alarm(&mut self, cx: &Cx) {
         self.until = cx.now + cx.params.probe_interval * MEMORY_PROBES;
-        if let Some(waited) = waited {
-            // One late answer is more likely a pause than a slow network, so the estimate moves in steps.
-            self.round_trip = (self.round_trip + waited.min(cx.params.probe_timeout)) / 2;
-        }
     }
 
-    /// Returns the number of direct challenges that precede a new search.
-    pub(super) fn head_start(&self, cx: &Cx) -> u8 {
-        if cx.now < self.until || cx.is_lagging() {
-            HEAD_START
-        } else {
-            0
-        }
-    }
-
-    /// Returns how long each of them waits.
-    pub(super) fn round_trip(&self, cx: &Cx) -> Duration {
-        self.round_trip.max(cx.lag() / 2)
+    /// Returns `true` if a direct path has recently turned out to work.
+    pub(super) fn has_had_false_alarm(&self, cx: &Cx) -> bool {
+        cx.now < self.until
     }
 }

@@ -7,11 +7,13 @@
 //! - `guess`: the detour that a peer probably needs, judging by its address
 //! - `search`: finding a path when a peer does not answer
 //! - `caution`: holding searches back where they are unlikely to help
+//! - `load`: what a path carries, and the tokens of challenges
 //! - `send`: putting datagrams and path messages on a route
 //! - `receive`: answering challenges, and relaying for peers
 
 mod caution;
 mod guess;
+mod load;
 mod receive;
 mod routes;
 mod search;
@@ -45,6 +47,9 @@ const MAX_NESTING: u8 = 3;
 /// The shortest round of a search, unless there are detours. With fast probes, searches would otherwise fill a queue
 /// that has only delayed an ack.
 const SHORTEST_ROUND: Duration = Duration::from_millis(25);
+
+/// The direct challenges that precede a search for a peer that may only be slow.
+const HEAD_START: u8 = 4;
 
 /// A way to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,13 +132,15 @@ impl Paths {
     ///
     /// At the edge of a zone, wrong guesses raise false alarms although the network is fast. They must not delay
     /// the search for an untried peer.
-    fn head_start(&self, peer: SocketAddr, cx: &Cx) -> u8 {
+    fn head_start(&self, peer: SocketAddr, lag: Duration, cx: &Cx) -> u8 {
         let is_untried =
             !self.routes.has_answered_directly(peer) && self.routes.guess_relay(peer, cx).is_none();
-        if is_untried && self.routes.has_established() && !cx.is_lagging() {
-            0
+        let is_doubtful =
+            self.caution.has_had_false_alarm(cx) && !(is_untried && self.routes.has_established());
+        if is_doubtful || !lag.is_zero() {
+            HEAD_START
         } else {
-            self.caution.head_start(cx)
+            0
         }
     }
 

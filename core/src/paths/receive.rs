@@ -3,6 +3,7 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
+use super::load::{Load, is_stale};
 use super::{Arrival, MAX_NESTING, Paths, Route, endpoint, may_support_paths};
 use crate::context::Cx;
 use crate::member::{Profile, Slot};
@@ -76,6 +77,12 @@ impl Paths {
                 self.on_challenge(peer, addr, route, &message, members, cx);
                 return None;
             }
+            (PathBody::Response | PathBody::Confirmation { .. }, _)
+                if is_stale(&message, addr, cx) =>
+            {
+                cx.counters.dropped_stale_acks += 1;
+                return None;
+            }
             (PathBody::Confirmation { relay: None }, _) => {
                 // A response on the direct path would have come first, and ended both.
                 if self.searches.remove(&addr).is_some() || self.has_detour_to(addr) {
@@ -118,7 +125,8 @@ impl Paths {
         members: &Members,
         cx: &mut Cx,
     ) {
-        self.send(peer, route, PathBody::Response, members, cx);
+        let response = Load::answer(PathBody::Response, message);
+        self.send(peer, route, response, members, cx);
         let is_last = message.body == PathBody::LastChallenge;
         let is_direct = route == Route::Direct;
         if is_direct && self.routes.take_early_test(addr, cx) {
@@ -134,7 +142,7 @@ impl Paths {
             is_last
         };
         let relay = (!is_direct).then_some(message.sender.name);
-        let confirmation = PathBody::Confirmation { relay };
+        let confirmation = Load::answer(PathBody::Confirmation { relay }, message);
         if may_be_one_way && !is_direct {
             self.send(peer, Route::Direct, confirmation, members, cx);
         }
@@ -179,13 +187,12 @@ impl Paths {
         members: &Members,
         cx: &mut Cx,
     ) {
-        let PathMessage { body, nesting, .. } = *message;
         let leg = Leg::Second {
             source: endpoint(&source.profile),
             streamed: self.arrival.is_streamed,
         };
-        self.send_leg(&target.profile, leg, body, nesting, members, cx);
-        match body {
+        self.send_leg(&target.profile, leg, Load::of(message), members, cx);
+        match message.body {
             PathBody::Datagram(_) | PathBody::Fragment(_) => cx.counters.forwarded_datagrams += 1,
             PathBody::Challenge if !self.arrival.is_streamed => {
                 let relay = self.routes.relays_near(target.profile.addr).next();
@@ -194,7 +201,7 @@ impl Paths {
                         target: target.profile.id as u32,
                         relay: (&relay.profile.name).into(),
                     };
-                    self.send_leg(&source.profile, Leg::Only, hint, 0, members, cx);
+                    self.send_leg(&source.profile, Leg::Only, Load::new(hint, 0), members, cx);
                 }
             }
             _ => {}

@@ -10,13 +10,15 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Paths, Route, may_support_paths};
+use super::load::Load;
+use super::{HEAD_START, Paths, Route, may_support_paths};
 use crate::context::Cx;
+use crate::context::delay::Place;
 use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::order::Order;
-use crate::membership::table::record::State;
+use crate::membership::table::record::{Record, State};
 use crate::time::Instant;
 use crate::wire::message::PathBody;
 
@@ -49,7 +51,7 @@ const MAX_HELD: usize = 4;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Search {
     peer: Slot,
-    began: Instant,
+
     /// Whether its initial delay is over.
     has_begun: bool,
     /// The challenges that the direct path still gets before the first round.
@@ -70,12 +72,13 @@ impl Search {
         self.round + 1 >= ROUNDS
     }
 
-    const fn challenge(&self) -> PathBody<'static> {
-        if self.is_ending() {
+    fn challenge(&self, cx: &Cx) -> Load<'static> {
+        let body = if self.is_ending() {
             PathBody::LastChallenge
         } else {
             PathBody::Challenge
-        }
+        };
+        Load::challenge(body, cx)
     }
 }
 
@@ -95,6 +98,11 @@ impl Paths {
         self.has_detours() || !self.caution.is_backing_off(cx)
     }
 
+    /// The searches for peers that lag last longer, and may load a full link, so they take turns.
+    fn has_turn(&self, peer: Slot, members: &Members, cx: &Cx) -> bool {
+        self.searches.is_empty() || members.lag(peer, cx).is_zero()
+    }
+
     /// Looks for a path to a peer whose link has timed out.
     pub(crate) fn on_link_timeout(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
         let rounds = if self.searches.len() < FULL_SEARCHES {
@@ -102,13 +110,14 @@ impl Paths {
         } else {
             SHORT_ROUNDS
         };
-        self.begin_search(peer, rounds, Duration::ZERO, members, cx);
+        if self.has_turn(peer, members, cx) {
+            self.begin_search(peer, rounds, Duration::ZERO, members, cx);
+        }
     }
 
-    /// Looks for a path to a peer that has missed a ping. The rate of probes bounds these searches. While the network
-    /// lags they last longer, so they take turns.
+    /// Looks for a path to a peer that has missed a ping. The rate of probes bounds these searches.
     pub(crate) fn on_silent(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
-        if self.is_hopeful(cx) && (!cx.is_lagging() || self.searches.is_empty()) {
+        if self.is_hopeful(cx) && self.has_turn(peer, members, cx) {
             self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
         }
     }
@@ -189,9 +198,9 @@ impl Paths {
         let key = cx.id() ^ record.profile.id.rotate_left(32) ^ cx.now.as_nanos();
         let search = Search {
             peer,
-            began: cx.now,
+
             has_begun: false,
-            head_start: self.head_start(record.profile.addr, cx),
+            head_start: self.head_start(record.profile.addr, members.lag(peer, cx), cx),
             round: 0,
             rounds,
             due: cx.now + delay,
@@ -225,11 +234,22 @@ impl Paths {
     }
 
     fn run_round(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
-        self.send(search.peer, Route::Direct, search.challenge(), members, cx);
+        self.send(
+            search.peer,
+            Route::Direct,
+            search.challenge(cx),
+            members,
+            cx,
+        );
         search.has_begun = true;
         if search.head_start > 0 {
             search.head_start -= 1;
-            search.due = cx.now + self.caution.round_trip(cx).max(self.round_time(0, cx));
+            let round_trip = |record: &Record| {
+                let place = Place::of_member(search.peer, &record.profile, cx);
+                cx.usual_round_trip(place).max(cx.delay(place) / 2)
+            };
+            let round_trip = members.get(search.peer).map(round_trip).unwrap_or_default();
+            search.due = cx.now + round_trip.max(cx.params.probe_timeout / HEAD_START.into());
             return;
         }
         cx.counters.path_searches += u64::from(search.round == 0);
@@ -248,7 +268,7 @@ impl Paths {
             self.try_relays(addr, search, members, cx);
         }
 
-        search.due = cx.now + self.round_time(search.round, cx) + cx.lag();
+        search.due = cx.now + self.round_time(search.round, cx) + members.lag(search.peer, cx);
         search.round += 1;
         if search.round == search.rounds {
             // This wait admits slow responses, and is the backoff before the next search.
@@ -306,6 +326,7 @@ impl Paths {
         let is_third = relay != cx.me && relay != search.peer;
         let can_relay = members.get(relay).is_some_and(|record| {
             record.state().is_live()
+                && (search.round > 0 || cx.peer_delay(record.profile.addr).is_zero())
                 && (is_last || !self.is_relayed(record.profile.addr))
                 && may_support_paths(&record.profile, cx)
         });
@@ -314,7 +335,7 @@ impl Paths {
             self.send(
                 search.peer,
                 Route::Relay(relay),
-                search.challenge(),
+                search.challenge(cx),
                 members,
                 cx,
             );
@@ -355,7 +376,7 @@ impl Paths {
         let before = self.routes.get(addr);
         if route == Route::Direct {
             if before != route {
-                self.caution.on_false_alarm(None, cx);
+                self.caution.on_false_alarm(cx);
             }
             for other in self.routes.restore(addr, cx).into_iter().flatten() {
                 self.challenge(other, Route::Direct, members, cx);
@@ -368,8 +389,7 @@ impl Paths {
             Route::Direct => {
                 // A test that was only a precaution has raised no alarm.
                 if search.held.is_empty() && search.has_begun {
-                    self.caution
-                        .on_false_alarm(Some(cx.now.since(search.began)), cx);
+                    self.caution.on_false_alarm(cx);
                 }
                 return before != route;
             }

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::load::Load;
 use super::{MAX_NESTING, Paths, Route, endpoint, may_support_paths};
 use crate::context::Cx;
 use crate::context::dest::Dest;
@@ -95,8 +96,8 @@ impl Paths {
         let overhead = LEG_OVERHEAD + cx.name.len() + name_len(peer).max(name_len(relay));
         let room = cx.packet_capacity.saturating_sub(overhead);
         if datagram.len() <= room {
-            let body = PathBody::Datagram(datagram);
-            return self.send_through(relay, peer, body, nesting, members, cx);
+            let load = Load::new(PathBody::Datagram(datagram), nesting);
+            return self.send_through(relay, peer, load, members, cx);
         }
         if room == 0 {
             cx.counters.refused_forwards += 1;
@@ -113,30 +114,31 @@ impl Paths {
                 count,
                 bytes,
             };
-            let body = PathBody::Fragment(fragment);
-            self.send_through(relay, peer, body, nesting, members, cx);
+            let load = Load::new(PathBody::Fragment(fragment), nesting);
+            self.send_through(relay, peer, load, members, cx);
         }
     }
 
     pub(super) fn challenge(&self, peer: Slot, route: Route, members: &Members, cx: &mut Cx) {
-        self.send(peer, route, PathBody::Challenge, members, cx);
+        let challenge = Load::challenge(PathBody::Challenge, cx);
+        self.send(peer, route, challenge, members, cx);
     }
 
     pub(super) fn send(
         &self,
         peer: Slot,
         route: Route,
-        body: PathBody<'_>,
+        load: Load<'_>,
         members: &Members,
         cx: &mut Cx,
     ) {
         let carrier = match route {
             Route::Direct => Carrier::Datagram,
             Route::Stream => Carrier::Stream,
-            Route::Relay(relay) => return self.send_through(relay, peer, body, 0, members, cx),
+            Route::Relay(relay) => return self.send_through(relay, peer, load, members, cx),
         };
         if let Some(peer) = members.get(peer) {
-            let message = message(&peer.profile, Leg::Only, body, 0, members, cx);
+            let message = message(&peer.profile, Leg::Only, load, members, cx);
             queue(&peer.profile, carrier, &message, cx);
         }
     }
@@ -145,15 +147,14 @@ impl Paths {
         &self,
         relay: Slot,
         peer: Slot,
-        body: PathBody<'_>,
-        nesting: u8,
+        load: Load<'_>,
         members: &Members,
         cx: &mut Cx,
     ) {
         if let (Some(relay), Some(peer)) = (members.get(relay), members.get(peer)) {
             let target = endpoint(&peer.profile);
             let leg = Leg::First { target };
-            self.send_leg(&relay.profile, leg, body, nesting, members, cx);
+            self.send_leg(&relay.profile, leg, load, members, cx);
         }
     }
 
@@ -163,11 +164,11 @@ impl Paths {
         &self,
         to: &Arc<Profile>,
         leg: Leg<'_>,
-        body: PathBody<'_>,
-        nesting: u8,
+        load: Load<'_>,
         members: &Members,
         cx: &mut Cx,
     ) {
+        let Load { body, nesting, .. } = load;
         let is_early_search = matches!(body, PathBody::Challenge | PathBody::Hint { .. });
         let carrier = match self.routes.get(to.addr) {
             Route::Stream => Carrier::Stream,
@@ -181,7 +182,7 @@ impl Paths {
             Route::Relay(relay) if comes_from(leg, relay, members) => Carrier::Datagram,
             Route::Direct | Route::Relay(_) => Carrier::AnyPath { nesting },
         };
-        let message = message(to, leg, body, nesting, members, cx);
+        let message = message(to, leg, load, members, cx);
         queue(to, carrier, &message, cx);
     }
 }
@@ -199,8 +200,7 @@ fn comes_from(leg: Leg<'_>, member: Slot, members: &Members) -> bool {
 fn message<'a>(
     to: &Profile,
     leg: Leg<'a>,
-    body: PathBody<'a>,
-    nesting: u8,
+    load: Load<'a>,
     members: &'a Members,
     cx: &Cx,
 ) -> PathMessage<'a> {
@@ -208,8 +208,9 @@ fn message<'a>(
         sender: endpoint(&members.own(cx).profile),
         recipient: endpoint(to).hash,
         leg,
-        nesting,
-        body,
+        nesting: load.nesting,
+        body: load.body,
+        token: load.token,
     }
 }
 

@@ -59,6 +59,8 @@ pub(super) struct Census {
     order: Option<Order>,
     witnesses: Vec<Slot>,
     silent: Vec<Slot>,
+    /// How many members have answered too late to be witnesses.
+    late: usize,
     /// The unanswered pings of this step.
     in_flight: Vec<Ping>,
     steps: usize,
@@ -95,6 +97,7 @@ impl Census {
             order: Some(Order::new(key, members.table().slots())),
             witnesses: Vec::new(),
             silent: Vec::new(),
+            late: 0,
             in_flight: Vec::new(),
             steps: 0,
             streak: 0,
@@ -136,6 +139,16 @@ impl Census {
             Purpose::Recovery | Purpose::Last => return Some((ping.slot, false)),
         }
         Some((ping.slot, true))
+    }
+
+    /// Handles an ack that has missed its step. Returns whether the census goes on: a few slow members on this side
+    /// change nothing, but many show that the others are behind a full link.
+    pub(super) fn on_late_ack(&mut self, slot: Slot) -> bool {
+        if let Some(index) = self.silent.iter().position(|silent| *silent == slot) {
+            self.silent.swap_remove(index);
+            self.late += 1;
+        }
+        self.late <= self.witnesses.len()
     }
 
     /// Ends a step. Returns the members to suspect.

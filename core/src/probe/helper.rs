@@ -57,6 +57,7 @@ impl Detector {
         }
         self.watch_helping(cx);
         cx.ping(seq, &name, target);
+        cx.delays.pings.mark_for_peer();
     }
 
     /// Forwards an ack to the requester. Returns `false` if no indirect probe matches.

@@ -10,6 +10,7 @@
 //! - `overdue`: the wait before a large cluster is notified of a suspicion
 //! - `stalls`: how a node that stalls often forgoes that wait
 //! - `census`, `outage`: noticing that most of the cluster is out of reach
+//! - `round_trips`: what acks show about the delay of their senders
 //! - `helper`: indirect probes for peers
 //! - `refute`: direct replies to peers that accuse this node
 //! - `lossy`: identifying members that lose packets
@@ -22,6 +23,7 @@ pub(crate) mod lossy;
 mod outage;
 mod overdue;
 mod refute;
+pub(crate) mod round_trips;
 mod stalls;
 
 use alloc::boxed::Box;
@@ -43,6 +45,7 @@ use self::stalls::Stalls;
 use crate::action::StreamId;
 use crate::config::Params;
 use crate::context::Cx;
+use crate::context::delay::Place;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
 use crate::event::Event;
@@ -50,7 +53,7 @@ use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::membership::accusations::Silent;
 use crate::membership::order::Order;
-use crate::membership::table::record::State;
+use crate::membership::table::record::{Record, State};
 use crate::paths::Arrival;
 use crate::rng::{Purpose, Rng};
 use crate::time::Instant;
@@ -95,6 +98,8 @@ struct Probe {
     sent: Instant,
     /// The deadline for an ack.
     end: Instant,
+    /// Whether its timeouts allow for a lag.
+    is_lagging: bool,
     /// The direct ping was not answered in time, and helpers have been asked.
     indirect: bool,
     nacks_expected: i32,
@@ -162,7 +167,7 @@ impl Detector {
             self.contested.take_found_move() && next.is_some_and(|it| it.1.is_claimed());
         let [mut interval, mut timeout] = [cx.params.probe_interval, cx.params.probe_timeout]
             .map(|it| if catching_up { it } else { self.scaled(it, cx) });
-        let lag = cx.lag();
+        let lag = next.map_or(Duration::ZERO, |(slot, _)| members.lag(slot, cx));
         if !lag.is_zero() {
             interval += lag * 2;
             timeout += lag;
@@ -182,6 +187,7 @@ impl Detector {
             slot,
             sent: cx.now,
             end: cx.now + interval,
+            is_lagging: !lag.is_zero(),
             indirect: false,
             nacks_expected: 0,
             nacks: 0,
@@ -245,14 +251,18 @@ impl Detector {
             .params
             .probe_interval
             .saturating_sub(cx.params.probe_timeout);
-        probe.end = probe.end.max(cx.now + stage + cx.lag() / 2);
+        probe.end = probe
+            .end
+            .max(cx.now + stage + members.lag(probe.slot, cx) / 2);
         cx.timers.set(Timer::ProbeEnd, probe.end);
         cx.timers.set(Timer::Probe, probe.end);
 
         let seq = probe.seq;
         let slot = probe.slot;
         let profile = Arc::clone(&members.get(slot)?.profile);
-        cx.time_ping(seq, profile.addr, probe.sent);
+        cx.delays
+            .pings
+            .insert(seq, &profile.name, profile.addr, probe.sent);
         for helper in helpers(self.rng.next_u64(), slot, members, cx, |_| true) {
             let understands_nack = helper.versions.protocol_max >= NACK_SINCE;
             let nack = cx.params.lifeguard.probe && understands_nack;
@@ -355,7 +365,8 @@ impl Detector {
         {
             self.adjust_health(blame, cx);
         }
-        if probe.nacks == 0 {
+        // A census would count the members behind a full link as silent, and add to their load.
+        if probe.nacks == 0 && members.lag(probe.slot, cx).is_zero() {
             self.begin_census(members, cx);
         }
         let refused = probe.refused.len() >= MIN_REFUSALS.max(probe.witnesses.into());
@@ -431,9 +442,12 @@ impl Detector {
             return Acked::Unknown;
         };
         self.on_reached(probe.slot);
-        if cx.is_lagging() {
-            // The interval had left room for helpers, and for a lag that may only be expected.
-            let next = probe.sent + self.scaled(cx.params.probe_interval, cx) + cx.measured_lag();
+        if probe.is_lagging
+            && let Some(record) = members.get(probe.slot)
+        {
+            // The interval had left room for helpers. Only a full link slows down probes that succeed.
+            let pause = cx.site_lag(Place::of_member(probe.slot, &record.profile, cx)) * 2;
+            let next = probe.sent + self.scaled(cx.params.probe_interval, cx) + pause;
             cx.timers.set_earlier(Timer::Probe, next.max(cx.now));
         }
         if arrival.is_streamed
@@ -504,19 +518,7 @@ impl Detector {
     }
 }
 
-/// Learns the network's lag from an ack, and tests its sender again if a lag begins with it.
-#[inline(never)]
-pub(crate) fn time_ack(seq: u32, from: SocketAddr, members: &Members, cx: &mut Cx) {
-    let mut profiles = members.table().iter().map(|(_, record)| &record.profile);
-    if cx.on_timed_ack(seq, from)
-        && let Some(sender) = profiles.find(|profile| profile.addr == from)
-    {
-        let seq = cx.take_seq();
-        cx.ping(seq, &sender.name, cx.dest(sender));
-    }
-}
-
-/// Picks random live members as helpers.
+/// Picks random live members as helpers, and prefers those that answer promptly.
 fn helpers(
     key: u64,
     probed: Slot,
@@ -526,9 +528,13 @@ fn helpers(
 ) -> Vec<Arc<Profile>> {
     let order = Order::new(key, members.table().slots());
     let others = order.filter(|&helper| helper != cx.me && helper != probed);
-    let others = others.filter_map(|helper| members.get(helper));
-    others
-        .filter(|record| record.state() == State::Alive && eligible(&record.profile))
+    let others = others
+        .filter_map(|helper| members.get(helper))
+        .filter(|record| record.state() == State::Alive && eligible(&record.profile));
+    let is_prompt = |record: &&Record| cx.peer_delay(record.profile.addr).is_zero();
+    let prompt = others.clone().filter(is_prompt);
+    prompt
+        .chain(others.filter(|record| !is_prompt(record)))
         .take(usize::from(cx.params.indirect_checks))
         .map(|record| Arc::clone(&record.profile))
         .collect()

@@ -27,9 +27,7 @@ impl Detector {
 
     /// Handles [`Timer::Census`](crate::context::timers::Timer::Census). Returns the members to suspect.
     pub(crate) fn advance_census(&mut self, members: &Members, cx: &mut Cx) -> Vec<Slot> {
-        // It would count the members behind a full link as silent, and add to their load.
-        let is_useful = cx.is_running() && !cx.is_lagging();
-        let Some(mut census) = self.census.take().filter(|_| is_useful) else {
+        let Some(mut census) = self.census.take().filter(|_| cx.is_running()) else {
             return Vec::new();
         };
         let suspects = census.end_step(cx);
@@ -68,14 +66,11 @@ impl Detector {
         let is_missing =
             |record: &Record| record.state() == State::Suspect || record.status() == Status::Failed;
         let may_be_missing = table.count(State::Suspect) + table.count(State::Dead);
-        if !cx.is_running()
-            || reached > may_be_missing
-            || reached
-                > table
-                    .iter()
-                    .filter(|(_, record)| is_missing(record))
-                    .count()
-        {
+        let missing = || {
+            let all = table.iter().filter(|(_, record)| is_missing(record));
+            all.count().saturating_sub(members.replaced())
+        };
+        if !cx.is_running() || reached > may_be_missing || reached > missing() {
             Side::Majority
         } else if reached > 1 {
             Side::Minority

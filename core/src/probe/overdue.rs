@@ -95,7 +95,7 @@ impl Detector {
             }
             cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));
             overdue.pings += 1;
-            overdue.next = cx.now + (wait(members, cx) + cx.lag() * 2) / PINGS;
+            overdue.next = cx.now + (wait(members, cx) + members.lag(overdue.slot, cx) * 2) / PINGS;
             self.overdue.push(overdue);
         }
         self.watch_overdue(cx);

@@ -34,9 +34,6 @@ pub(super) const MAX_FETCHES: usize = 2;
 /// Probe intervals of silence that end a fetch whose peer has begun to answer.
 const SILENCE_PROBES: u32 = 3;
 
-/// Probe intervals after a late answer in which all requests wait that long.
-const LATE_PROBES: u32 = 10;
-
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Fetch {
     topic: Topic,
@@ -73,7 +70,6 @@ impl Fetch {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Fetches {
     fetches: Vec<Fetch>,
-    late_until: Instant,
 }
 
 impl Fetches {
@@ -132,7 +128,7 @@ impl Fetches {
         cx: &Cx,
     ) -> u32 {
         let budget = self.budget(topic, peer);
-        let is_slow = cx.now < self.late_until || cx.is_lagging();
+        let is_slow = cx.may_have_full_link() || !cx.peer_delay(peer).is_zero();
         let timeout = if self.awaits_summary(topic, peer) || is_slow {
             silence(cx)
         } else {
@@ -176,14 +172,10 @@ impl Fetches {
     /// Notes a fragment of a delta. A timeout thus measures silence, and not the time of the whole transfer.
     pub(super) fn on_fragment(&mut self, peer: SocketAddr, cx: &Cx) {
         let is_answered = |fetch: &&mut Fetch| fetch.peer == peer && fetch.is_requested;
-        let mut is_in_time = false;
+
         for fetch in self.fetches.iter_mut().filter(is_answered) {
-            is_in_time |= cx.now < fetch.deadline;
             fetch.receiving_since.get_or_insert(cx.now);
             fetch.deadline = cx.now + silence(cx);
-        }
-        if !is_in_time {
-            self.late_until = cx.now + cx.params.probe_interval * LATE_PROBES;
         }
     }
 
@@ -227,7 +219,7 @@ impl Fetches {
 }
 
 fn silence(cx: &Cx) -> Duration {
-    (cx.params.probe_interval + cx.lag()) * SILENCE_PROBES
+    cx.time_of_probes(SILENCE_PROBES)
 }
 
 #[cfg(test)]
@@ -262,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_times_out_after_silence_and_a_late_answer_makes_the_next_wait_longer() {
+    fn a_request_times_out_after_silence_and_waits_longer_for_a_late_peer() {
         let mut cx = Cx::alone(crate::Config::lan());
         let mut fetches = Fetches::default();
         fetches.begin(TOPIC, peer(2), 0, false, &cx);
@@ -274,6 +266,7 @@ mod tests {
             cx.now = cx.now + cx.params.probe_interval * 2;
             assert!(fetches.awaits_delta(TOPIC, peer(2), &cx));
         }
+        cx.on_declaration(peer(3), cx.params.probe_timeout);
         fetches.begin(TOPIC, peer(3), 0, false, &cx);
         cx.now = cx.now + cx.params.probe_interval * 2;
         assert!(fetches.awaits_delta(TOPIC, peer(3), &cx));

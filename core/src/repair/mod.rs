@@ -20,7 +20,7 @@
 //! - `sites`: the members that may be behind a slow link
 
 mod fetch;
-mod sites;
+pub(crate) mod sites;
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::fetch::MAX_BUDGET;
 use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET};
-use self::sites::Sites;
+
 use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::member::Profile;
@@ -133,9 +133,8 @@ pub(crate) struct Repair {
     agreed_until: Instant,
     topics: [Schedule; Topic::COMPARED.len()],
     serving_until: Instant,
-    keep_gaps_until: Instant,
+
     fetches: Fetches,
-    pub(crate) sites: Sites,
 }
 
 impl Repair {
@@ -205,23 +204,18 @@ impl Repair {
         self.topics[topic as usize].has_received_backlog(BACKLOG_PROBES, cx)
     }
 
-    /// Notes that a partition has healed, so that a backlog may be on its way.
-    pub(crate) fn expect_backlog(&mut self, cx: &Cx) {
-        self.keep_gaps_until = cx.now + cx.params.probe_interval * BACKLOG_PATIENCE_PROBES;
-    }
-
     /// Returns true if gaps may be given up. Their events may otherwise be further back in a backlog.
     pub(crate) fn may_give_up_gaps(&self, cx: &Cx) -> bool {
         let events = &self.topics[Topic::Events as usize];
-        self.keep_gaps_until <= cx.now && !events.has_received_backlog(BACKLOG_PATIENCE_PROBES, cx)
+        !may_have_backlog(cx) && !events.has_received_backlog(BACKLOG_PATIENCE_PROBES, cx)
     }
 
     /// Returns true if the links to other sites may be full. Comparing checksums then brings data into a site,
     /// and its members ask only each other for their gaps.
     pub(crate) fn spares_far_links(&self, cx: &Cx) -> bool {
         let has_checksums = !cx.params.push_pull_interval.is_zero();
-        let is_healing = cx.now < self.keep_gaps_until || self.has_had_backlog(cx);
-        has_checksums && (is_healing || cx.is_lagging())
+        let is_healing = may_have_backlog(cx) || self.has_had_backlog(cx);
+        has_checksums && (is_healing || cx.may_have_full_link())
     }
 
     fn has_had_backlog(&self, cx: &Cx) -> bool {
@@ -239,12 +233,12 @@ impl Repair {
         cx: &Cx,
     ) -> bool {
         // Neighbours do not pass member updates on, so those wait only if the link has shown a sign of load.
-        let is_loaded = self.has_had_backlog(cx) || !cx.measured_lag().is_zero();
+        let is_loaded = self.has_had_backlog(cx) || cx.has_full_link();
         if !self.spares_far_links(cx) || topic == Topic::Members && !is_loaded {
             return true;
         }
         let slot = members.table().find((&peer.name).into());
-        slot.is_some_and(|slot| self.sites.has_turn(slot, members, cx))
+        slot.is_some_and(|slot| sites::has_turn(slot, members, cx))
     }
 
     /// Returns true if a peer's summary may be answered with a request.
@@ -349,6 +343,12 @@ impl Repair {
         cx.counters.repair_bytes_sent += bytes as u64;
         self.serving_until = self.serving_until.max(cx.now) + COST_PER_BYTE * bytes as u32;
     }
+}
+
+/// Returns `true` if a partition has healed so recently that its backlog may be on its way.
+fn may_have_backlog(cx: &Cx) -> bool {
+    let patience = cx.params.probe_interval * BACKLOG_PATIENCE_PROBES;
+    cx.partition.has_reunited(patience, cx)
 }
 
 /// Returns how long a gap is left to retransmission before repair asks for it.

@@ -32,7 +32,7 @@ const REDIAL_CONNECT_PROBES: u32 = 3;
 pub(crate) const IDENTIFY_SEQ: u32 = 0;
 
 /// The sequence number of a ping that only tests whether a suspect refuses connections.
-const REFUSAL_SEQ: u32 = u32::MAX;
+pub(crate) const REFUSAL_SEQ: u32 = u32::MAX;
 
 /// The open streams, by id.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -1,16 +1,20 @@
 //! Streams that carry datagrams to peers that UDP does not reach.
 //!
 //! The dialler sends one ordinary frame that names both ends. After that, each datagram is written with a
-//! length of two bytes, and keeps its own label and encryption. The acceptor sends only an empty one, to accept.
-//! It answers on a tunnel of its own, so a member stays alive only if its advertised address can be reached.
+//! length of two bytes, and keeps its own label and encryption. The acceptor sends an empty one, to accept.
 //!
-//! A tunnel may lose datagrams like any other path. It is closed after `stream_timeout` and dialled again on
-//! demand, so that a driver can bound it like every other stream.
+//! A tunnel carries both directions, because a firewall may let only one end dial. The exception is a dialler whose
+//! connection does not come from its advertised address. It gets its answers on a tunnel to that address, so it fails if the
+//! address is wrong.
+//!
+//! A tunnel may lose datagrams like any other path. It is closed after `stream_timeout`, so that a driver can bound it
+//! like every other stream. It is dialled again on demand, and beforehand if the acceptor has used it.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
+use core::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +33,7 @@ const MAX_TUNNELS: usize = 64;
 /// Bytes that may wait for a tunnel to open.
 const MAX_WAITING: usize = 32 << 10;
 
-/// Bytes after which a tunnel is replaced. This bounds the backlog in the driver.
+/// Bytes in both directions after which a tunnel is replaced. This bounds the backlog in the driver.
 const MAX_WRITTEN: usize = 1 << 20;
 
 /// Probe intervals within which a tunnel must open.
@@ -38,26 +42,52 @@ const CONNECT_PROBES: u32 = 2;
 /// The open tunnels, oldest first.
 pub(super) type Tunnels = BTreeMap<StreamId, Tunnel>;
 
+/// This node's end of a tunnel.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum End {
+    /// `needs_successor` is true from the acceptor's first datagram until the next tunnel is dialled.
+    Dialler { needs_successor: bool },
+    /// `may_answer` is true if the connection has come from the peer's advertised address.
+    Acceptor { may_answer: bool },
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Tunnel {
     peer: Arc<Profile>,
-    is_dialled: bool,
+    role: End,
     /// The index of the key for the first frame.
     key: u8,
     /// What to write once the peer has accepted; `None` after that.
     waiting: Option<Vec<u8>>,
     /// The start of an incomplete datagram.
     received: Vec<u8>,
-    written: usize,
+    carried: usize,
     deadline: Instant,
 }
 
 impl Tunnel {
     /// The last quarter of a tunnel's time is left for the datagrams in flight.
+    fn retirement(&self, cx: &Cx) -> Instant {
+        match self.carried < MAX_WRITTEN.min(cx.params.max_stream_message) {
+            true => self.deadline - cx.params.stream_timeout / 4,
+            false => cx.now,
+        }
+    }
+
     fn is_writable(&self, cx: &Cx) -> bool {
-        let has_time = cx.now + cx.params.stream_timeout / 4 < self.deadline;
-        let has_room = self.written < MAX_WRITTEN.min(cx.params.max_stream_message);
-        self.is_dialled && (self.waiting.is_some() || has_time && has_room)
+        self.role != End::Acceptor { may_answer: false }
+            && (self.waiting.is_some() || cx.now < self.retirement(cx))
+    }
+
+    /// Returns when its successor has to be dialled, if it needs one. The acceptor may be unable to do that.
+    fn renewal(&self, cx: &Cx) -> Option<Instant> {
+        // The successor must be open before the acceptor retires this one.
+        let lead = cx.params.stream_timeout / 8;
+        (self.role
+            == End::Dialler {
+                needs_successor: true,
+            })
+        .then(|| cx.now.max(self.retirement(cx) - lead))
     }
 
     fn write(&mut self, id: StreamId, bytes: Vec<u8>, cx: &mut Cx) {
@@ -65,7 +95,7 @@ impl Tunnel {
             Some(waiting) if waiting.len() < MAX_WAITING => waiting.extend(bytes),
             Some(_) => cx.counters.refused_forwards += 1,
             None => {
-                self.written += bytes.len();
+                self.carried += bytes.len();
                 cx.push(Output::WriteTunnel { id, bytes });
             }
         }
@@ -73,6 +103,7 @@ impl Tunnel {
 
     /// Returns the datagrams that `bytes` complete.
     fn read(&mut self, bytes: &[u8]) -> Vec<Vec<u8>> {
+        self.carried += bytes.len();
         self.received.extend_from_slice(bytes);
         let mut datagrams = Vec::new();
         let mut rest = &self.received[..];
@@ -112,16 +143,25 @@ impl Transport {
         if let Some((&id, tunnel)) = best {
             return tunnel.write(id, framed, cx);
         }
+        self.dial_tunnel(to, framed, cx);
+    }
+
+    fn dial_tunnel(&mut self, to: &Arc<Profile>, first: Vec<u8>, cx: &mut Cx) {
         let id = self.streams.take_id();
         cx.push(Output::OpenStream { id, to: to.addr });
-        self.add_tunnel(id, to, Some(framed), cx);
+        let role = End::Dialler {
+            needs_successor: false,
+        };
+        self.add_tunnel(id, to, role, Some(first), cx);
     }
 
     /// Turns an inbound stream into a tunnel from a member.
     pub(crate) fn accept_tunnel(&mut self, id: StreamId, from: &Arc<Profile>, cx: &mut Cx) {
-        self.streams.remove(id, cx);
-        self.add_tunnel(id, from, None, cx);
-        let bytes = 0_u16.to_le_bytes().to_vec();
+        let is_advertised = |ip: IpAddr| ip.to_canonical() == from.addr.ip().to_canonical();
+        let stream = self.streams.remove(id, cx);
+        let may_answer = stream.is_some_and(|stream| is_advertised(stream.peer.ip()));
+        self.add_tunnel(id, from, End::Acceptor { may_answer }, None, cx);
+        let bytes = empty_datagram();
         cx.push(Output::WriteTunnel { id, bytes });
     }
 
@@ -129,6 +169,7 @@ impl Transport {
         &mut self,
         id: StreamId,
         peer: &Arc<Profile>,
+        role: End,
         waiting: Option<Vec<u8>>,
         cx: &mut Cx,
     ) {
@@ -144,11 +185,11 @@ impl Transport {
         }
         let tunnel = Tunnel {
             peer: Arc::clone(peer),
-            is_dialled: waiting.is_some(),
+            role,
             key: self.envelope.key_for(peer.addr),
             waiting,
             received: Vec::new(),
-            written: 0,
+            carried: 0,
             deadline: cx.now + lifetime,
         };
         cx.timers.set_earlier(Timer::Tunnel, tunnel.deadline);
@@ -185,7 +226,16 @@ impl Transport {
                     tunnel.write(id, waiting, cx);
                 }
                 let datagrams = tunnel.read(bytes);
-                return (!datagrams.is_empty()).then(|| (Arc::clone(&tunnel.peer), datagrams));
+                if datagrams.is_empty() {
+                    return None;
+                }
+                if let End::Dialler { needs_successor } = &mut tunnel.role {
+                    *needs_successor = true;
+                }
+                if let Some(at) = tunnel.renewal(cx) {
+                    cx.timers.set_earlier(Timer::Tunnel, at);
+                }
+                return Some((Arc::clone(&tunnel.peer), datagrams));
             }
             StreamInput::Data(_) | StreamInput::Finished | StreamInput::Failed(_) => {
                 if let StreamInput::Data(refusal) = input {
@@ -200,6 +250,7 @@ impl Transport {
 
     /// Handles [`Timer::Tunnel`].
     pub(crate) fn expire_tunnels(&mut self, cx: &mut Cx) {
+        self.renew_tunnels(cx);
         self.tunnels.retain(|&id, tunnel| {
             if tunnel.deadline <= cx.now {
                 close(id, cx);
@@ -210,11 +261,42 @@ impl Transport {
         });
     }
 
+    /// Dials the successors that are due, unless a later tunnel to the same peer exists.
+    fn renew_tunnels(&mut self, cx: &mut Cx) {
+        let mut due = Vec::new();
+        for (&id, tunnel) in &mut self.tunnels {
+            match tunnel.renewal(cx) {
+                Some(at) if at <= cx.now => {
+                    tunnel.role = End::Dialler {
+                        needs_successor: false,
+                    };
+                    due.push((id, Arc::clone(&tunnel.peer)));
+                }
+                Some(at) => cx.timers.set_earlier(Timer::Tunnel, at),
+                None => {}
+            }
+        }
+        for (id, peer) in due {
+            let mut later = self.tunnels.range(id..).filter(|(other, _)| **other != id);
+            let is_successor = |tunnel: &Tunnel| {
+                tunnel.peer.view_share == peer.view_share
+                    && matches!(tunnel.role, End::Dialler { .. })
+            };
+            if !later.any(|(_, tunnel)| is_successor(tunnel)) {
+                self.dial_tunnel(&peer, empty_datagram(), cx);
+            }
+        }
+    }
+
     pub(crate) fn close_tunnels(&mut self, cx: &mut Cx) {
         for id in mem::take(&mut self.tunnels).into_keys() {
             close(id, cx);
         }
     }
+}
+
+fn empty_datagram() -> Vec<u8> {
+    0_u16.to_le_bytes().to_vec()
 }
 
 /// A datagram that is still unsent has been retransmitted by now, so nothing is flushed.

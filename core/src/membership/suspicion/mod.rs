@@ -3,11 +3,13 @@
 //! - `set`: the suspicions that this node times
 //! - `verify`: the pings that precede a failure
 //! - `verdicts`: the same for a suspicion that another node has timed
+//! - `isolation`: whether a failure is one of many
 //! - `tolerance`: the earliest failure that this node accepts from a peer
 //! - `pings`: the limit on those pings
 //! - `accuser`: references to accusers
 
 pub(crate) mod accuser;
+pub(crate) mod isolation;
 pub(crate) mod pings;
 pub(crate) mod set;
 mod tolerance;
@@ -61,6 +63,8 @@ pub(crate) enum Stage {
     Silent { isolated: bool },
     /// The last round has no ping of its own, because too many are in flight.
     Unsampled,
+    /// The member would have failed, but its answer may be in a queue.
+    Deferred,
 }
 
 impl Suspicion {

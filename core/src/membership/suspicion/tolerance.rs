@@ -31,19 +31,21 @@ impl Members {
     /// Returns `true` if this node's own settings allow a suspect to fail now.
     pub(super) fn is_beyond_tolerance(&self, slot: Slot, cx: &Cx) -> bool {
         let age = self.table.age(slot, cx.now);
-        let has_refused = self.pings.refusals.iter().any(|&(suspect, at)| {
-            suspect == slot && cx.now.since(at) <= cx.params.probe_interval * REFUSAL_PROBES
-        });
         let had_time_to_restart =
             age + cx.params.probe_interval * LEAD_PROBES >= cx.params.refusal_timeout;
-        age >= self.regular_age(cx)
-            || had_time_to_restart && (has_refused || !self.needs_refusal(slot, cx))
+        !self.needs_refusal(slot, cx) || had_time_to_restart && self.has_refused(slot, cx)
     }
 
-    /// Returns `true` if only a refused connection can end a suspicion now. That is the case with a fixed
-    /// detection time, which promises to tolerate a pause.
+    /// Returns `true` if a member has just refused a connection from this node.
+    pub(super) fn has_refused(&self, slot: Slot, cx: &Cx) -> bool {
+        self.pings.refusals.iter().any(|&(suspect, at)| {
+            suspect == slot && cx.now.since(at) <= cx.params.probe_interval * REFUSAL_PROBES
+        })
+    }
+
+    /// Returns `true` if only a refused connection can end a suspicion now.
     pub(crate) fn needs_refusal(&self, slot: Slot, cx: &Cx) -> bool {
-        cx.params.suspicion_max_mult == 0 && self.table.age(slot, cx.now) < self.regular_age(cx)
+        self.table.age(slot, cx.now) < self.regular_age(cx)
     }
 
     /// Records that a member has refused a connection from this node.
@@ -51,6 +53,21 @@ impl Members {
         if let Some(slot) = self.table.find(member.into()) {
             self.pings.refusals.truncate(MAX_PINGS - 1);
             self.pings.refusals.push_front((slot, cx.now));
+        }
+    }
+
+    /// Begins another round for a member whose refusal has missed that of its verdict, as it does from far away.
+    pub(crate) fn on_late_refusal(&mut self, member: &Name, cx: &mut Cx) {
+        let Some(slot) = self.table.find(member.into()) else {
+            return;
+        };
+        let verdict = self.verdict_on(slot);
+        if self.is_current(verdict)
+            && self.suspicions.get(slot).is_none()
+            && !self.is_verifying(verdict)
+            && self.may_fail_early(slot, cx)
+        {
+            self.verify(alloc::vec![verdict], cx.name.clone(), cx);
         }
     }
 }

@@ -33,7 +33,7 @@ pub(crate) struct Verdict {
     pub(crate) incarnation: u32,
 }
 
-/// The rounds in progress, oldest first.
+/// The rounds in progress.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Rounds(VecDeque<Round>);
 
@@ -48,6 +48,8 @@ struct Round {
     unpinged: Vec<Verdict>,
     second_ping: Option<Instant>,
     end: Instant,
+    /// Whether its members lag, so that it only waits, and then begins again.
+    is_deferred: bool,
 }
 
 /// The members that have stayed silent throughout a round.
@@ -97,7 +99,14 @@ impl Members {
 
     /// Begins the last round for the verdicts that `by` has sent.
     pub(crate) fn verify(&mut self, mut verdicts: Vec<Verdict>, by: Name, cx: &mut Cx) {
-        self.drop_premature(&mut verdicts, cx);
+        // An early verdict stands only if its member refuses this node's connection, and that ends any lag.
+        let is_early = |verdict: &Verdict| self.needs_refusal(verdict.slot, cx);
+        if !(verdicts.len() == 1
+            && verdicts.iter().all(is_early)
+            && self.is_isolated(verdicts[0].slot, cx))
+        {
+            self.defer_premature(&mut verdicts, &by, cx);
+        }
         if verdicts.is_empty() {
             return;
         }
@@ -111,10 +120,10 @@ impl Members {
             self.pings.send(verdict.slot, cx);
             pinged.push(verdict);
         }
-        let end = cx.now + round_time(&cx.params) + cx.lag();
-        let end = self.rounds.0.back().map_or(end, |last| last.end.max(end));
+        let lags = pinged.iter().map(|verdict| self.lag(verdict.slot, cx));
+        let extension = lags.max().unwrap_or_default();
+        let end = cx.now + round_time(&cx.params) + extension;
         // A longer round also needs a late ping, because the member may restart during it.
-        let extension = end.since(cx.now + round_time(&cx.params));
         let second_ping = cx.now + cx.params.probe_timeout + extension;
         self.rounds.0.push_back(Round {
             by,
@@ -122,23 +131,29 @@ impl Members {
             unpinged: verdicts,
             second_ping: (is_few || !extension.is_zero()).then_some(second_ping),
             end,
+            is_deferred: false,
         });
         self.watch_suspicions(cx);
     }
 
-    /// Sends the pings that are due, and ends the oldest round if its time is up. Pass each of the returned
+    /// Sends the pings that are due, and ends a round whose time is up. Pass each of the returned
     /// verdicts to [`accept`](Self::accept).
     pub(crate) fn expire_round(&mut self, cx: &mut Cx) -> Option<Verified> {
         self.ping_again(cx);
-        if self.rounds.0.front()?.end > cx.now {
-            return None;
-        }
-        let round = self.rounds.0.pop_front()?;
+        let round = loop {
+            let index = self.rounds.0.iter().position(|round| round.end <= cx.now)?;
+            let mut round = self.rounds.0.remove(index)?;
+            if !round.is_deferred {
+                break round;
+            }
+            round.unpinged.retain(|verdict| self.is_current(*verdict));
+            self.verify(round.unpinged, round.by, cx);
+        };
         let mut verdicts = round.pinged;
         if !self.pings.sample_answered(cx) {
             verdicts.extend(round.unpinged);
         }
-        self.drop_premature(&mut verdicts, cx);
+        self.defer_premature(&mut verdicts, &round.by, cx);
         self.table.warm_cache(verdicts.len());
         let accuser = self.unknown_names.accuser((&round.by).into(), &self.table);
         let regular_age = self.regular_age(cx);
@@ -154,11 +169,25 @@ impl Members {
         Some(Verified { verdicts, terms })
     }
 
-    /// Drops the verdicts on members whose refutation may be in the queue of a full link. The pings of all nodes
-    /// would keep it full.
-    fn drop_premature(&self, verdicts: &mut Vec<Verdict>, cx: &Cx) {
-        if cx.is_lagging() || cx.spares_relays() {
-            verdicts.retain(|verdict| self.table.age(verdict.slot, cx.now) >= cx.time_to_refute());
+    /// Takes out the verdicts on members that lag. A few are tried again soon, because one prompt ack can end that lag.
+    fn defer_premature(&mut self, verdicts: &mut Vec<Verdict>, by: &Name, cx: &mut Cx) {
+        if verdicts.is_empty() {
+            return;
+        }
+        self.check_for_outage(cx);
+        let premature = verdicts.extract_if(.., |verdict| self.is_premature(verdict.slot, cx));
+        let mut unpinged: Vec<_> = premature.collect();
+        unpinged.retain(|verdict| !self.is_verifying(*verdict));
+        if !unpinged.is_empty() && self.has_few_suspects() && !cx.is_in_outage() {
+            self.rounds.0.push_back(Round {
+                by: by.clone(),
+                pinged: Vec::new(),
+                unpinged,
+                second_ping: None,
+                end: cx.now + cx.params.probe_timeout,
+                is_deferred: true,
+            });
+            self.watch_suspicions(cx);
         }
     }
 

@@ -7,6 +7,7 @@
 use core::time::Duration;
 
 use super::accuser::Accuser;
+use super::isolation::FEW_SUSPECTS;
 use super::pings::MAX_PINGS;
 use super::verdicts::Verdict;
 use super::{Stage, Suspicion, round_time};
@@ -17,13 +18,6 @@ use crate::membership::scaling::Scale;
 use crate::membership::table::record::{Record, State};
 use crate::membership::{Change, Members, Source};
 use crate::time::Instant;
-
-/// With more suspects than this, each is pinged only once, at the end of its suspicion.
-const FEW_SUSPECTS: usize = 32;
-
-/// A failure is still isolated with one other suspect per this many members: a large cluster
-/// always has some.
-const MEMBERS_PER_UNRELATED_SUSPECT: usize = 200;
 
 /// What the timer of a suspicion has led to.
 #[derive(Debug)]
@@ -61,17 +55,17 @@ impl Members {
     /// Advances the suspicions that are due, until one leads to a verdict or a failure. Returns `None` when
     /// no more are due.
     pub(crate) fn expire_suspicion(&mut self, cx: &mut Cx) -> Option<Expiry> {
+        self.check_for_outage(cx);
         while let Some((slot, mut suspicion)) = self.suspicions.first_due(cx.now) {
-            if cx.is_lagging() || cx.spares_relays() {
-                // Peers have learned of the suspicion later, and would drop an earlier verdict.
-                let wanted = cx.time_to_refute() + cx.lag();
-                suspicion
-                    .defer_verdict(cx.now + wanted.saturating_sub(self.table.age(slot, cx.now)));
+            // Peers have learned of the suspicion later, and would drop a verdict that is only just due.
+            let wanted = self.time_to_refute(slot, cx) * 5 / 4;
+            if !wanted.is_zero() && self.table.age(slot, cx.now) < wanted {
+                suspicion.defer_verdict(cx.now + cx.params.probe_timeout);
             }
             let mut is_verdict = suspicion.take_verdict(cx.now);
             if !is_verdict && suspicion.wake() <= cx.now {
                 let next = self.next_stage(slot, &suspicion, cx);
-                let Some((stage, wake)) = next.or_else(|| await_late_answer(&suspicion, cx)) else {
+                let Some((stage, wake)) = next.or_else(|| self.defer(slot, &suspicion, cx)) else {
                     let source = match suspicion.has_sent_verdict()
                         || self.is_verifying(self.verdict_on(slot))
                     {
@@ -95,7 +89,7 @@ impl Members {
         None
     }
 
-    fn verdict_on(&self, slot: Slot) -> Verdict {
+    pub(super) fn verdict_on(&self, slot: Slot) -> Verdict {
         let incarnation = self.table.get(slot).map_or(0, |it| it.incarnation);
         Verdict { slot, incarnation }
     }
@@ -136,6 +130,10 @@ impl Members {
             }
             Stage::Silent { .. } if expired => None,
             Stage::Unsampled if !self.pings.sample_answered(cx) => None,
+            // The wait ends with a round of its own, because the member may have restarted since the last.
+            Stage::Deferred => self
+                .defer(slot, suspicion, cx)
+                .or_else(|| Some(self.begin_round(slot, suspicion, cx))),
             Stage::New | Stage::Waiting | Stage::Silent { .. } | Stage::Unsampled => {
                 Some(self.begin_round(slot, suspicion, cx))
             }
@@ -171,33 +169,32 @@ impl Members {
         (Stage::Pinged { isolated }, cx.now + cx.params.probe_timeout)
     }
 
-    pub(crate) fn has_few_suspects(&self) -> bool {
-        self.table.count(State::Suspect) <= FEW_SUSPECTS
+    /// Returns how long a suspect may need for its refutation, because of its lag or a relay. A full link also loses
+    /// packets, so that covers several attempts. One that refuses connections has no answer in any queue.
+    fn time_to_refute(&self, slot: Slot, cx: &Cx) -> Duration {
+        if self.has_refused(slot, cx) {
+            return Duration::ZERO;
+        }
+        self.lag(slot, cx) * 4 + cx.time_at_relays()
+    }
+
+    /// Returns `true` if a suspect's refutation may still be in a queue. The pings of a verdict would keep that full.
+    pub(super) fn is_premature(&self, slot: Slot, cx: &Cx) -> bool {
+        let time = self.time_to_refute(slot, cx);
+        !time.is_zero() && self.table.age(slot, cx.now) < time
+    }
+
+    /// Returns a further wait for a suspect that would fail now, if it lags. The wait is short, because one prompt ack
+    /// can end that lag.
+    fn defer(&self, slot: Slot, suspicion: &Suspicion, cx: &Cx) -> Option<(Stage, Instant)> {
+        let time = self.time_to_refute(slot, cx);
+        let may_answer = !time.is_zero() && cx.now < suspicion.deadline() + time;
+        may_answer.then_some((Stage::Deferred, cx.now + cx.params.probe_timeout))
     }
 
     /// Half of the limit is reserved for suspicions that are about to end.
     fn can_spare_ping(&mut self, cx: &Cx) -> bool {
         self.suspicions.len() <= FEW_SUSPECTS && self.pings.available(cx) > MAX_PINGS / 2
-    }
-
-    /// Whether the suspect is the only member in trouble. Several at once point to the network,
-    /// and all get the full timeout (compare Rapid, USENIX ATC 2018).
-    fn is_isolated(&self, slot: Slot, cx: &Cx) -> bool {
-        let others = self.suspicions.members().filter(|&other| other != slot);
-        // A younger suspicion may have its refutation in flight.
-        let lasting =
-            others.filter(|&other| self.table.age(other, cx.now) >= cx.params.probe_timeout);
-        let untimed = self.table.count(State::Suspect) - self.suspicions.len();
-        let untimed_others = untimed - usize::from(self.suspicions.get(slot).is_none());
-        let tolerated = self.table.live() / MEMBERS_PER_UNRELATED_SUSPECT;
-        self.has_few_suspects() && lasting.count() + untimed_others <= tolerated
-    }
-
-    /// Whether a suspect may fail before its minimum timeout.
-    pub(super) fn may_fail_early(&self, slot: Slot, cx: &Cx) -> bool {
-        !cx.params.refusal_timeout.is_zero()
-            && self.is_isolated(slot, cx)
-            && self.is_beyond_tolerance(slot, cx)
     }
 
     fn ping(&mut self, suspect: Slot, suspicion: &Suspicion, cx: &mut Cx) {
@@ -254,12 +251,4 @@ impl Members {
         let by = Accuser::member(cx.me);
         self.mark_departed(slot, State::Dead, incarnation, by, cause, cx)
     }
-}
-
-/// Returns a further wait for a suspect that would fail now, if its answer may be in the queue of a full link. That
-/// wait ends with a round of its own, because the member may have restarted since the last.
-fn await_late_answer(suspicion: &Suspicion, cx: &Cx) -> Option<(Stage, Instant)> {
-    let next_round = suspicion.deadline() + cx.time_to_refute();
-    let is_delayed = cx.is_lagging() || cx.spares_relays();
-    (is_delayed && cx.now < next_round).then_some((Stage::Waiting, next_round))
 }

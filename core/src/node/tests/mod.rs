@@ -32,6 +32,7 @@ mod recovery;
 mod refusals;
 mod requests;
 mod restarts;
+mod sick;
 mod sites;
 mod states;
 mod unanswered;

@@ -124,6 +124,39 @@ fn all_work_crosses_over_streams_where_datagrams_are_dropped() {
 }
 
 #[test]
+fn all_work_crosses_a_firewall_that_lets_only_one_side_dial() {
+    for (from, far) in [(0..3, 3..6), (3..6, 0..3)] {
+        let mut cluster = encrypted(6);
+        cluster.passes_tunnels = true;
+        cluster.sever(from.clone(), far);
+        cluster
+            .filtered
+            .retain(|(dialler, _)| !from.contains(dialler));
+        // That outlasts several tunnels.
+        cluster.run(45 * SECOND);
+        assert_works(&mut cluster, 4);
+    }
+}
+
+#[test]
+fn a_recorded_response_does_not_end_a_detour() {
+    let mut cluster = triangle();
+    cluster.record = true;
+    cluster.mend();
+    cluster.run(5 * SECOND);
+    assert_eq!(path(&cluster, 0, 1), PeerPath::Direct);
+    cluster.record = false;
+    cluster.sever(0..1, 1..2);
+    cluster.run(10 * SECOND);
+
+    let recorded = cluster.recorded.iter().filter(|it| (it.0, it.1) == (1, 0));
+    for (_, _, bytes) in recorded {
+        cluster.nodes[0].handle_datagram(addr(1), bytes, cluster.now);
+    }
+    assert_eq!(path(&cluster, 0, 1), PeerPath::Relay(name(2)));
+}
+
+#[test]
 fn all_work_crosses_a_relay_that_needs_a_detour_itself() {
     // Datagrams pass along the chain 0, 1, 2, 3, and streams also between 0 and 2.
     let mut cluster = encrypted(4);
@@ -275,6 +308,7 @@ fn relays(cluster: &mut Cluster, source: (usize, usize), target: (usize, usize))
             },
         },
         nesting: 0,
+        token: None,
         body: PathBody::Datagram(&[0; 1_000]),
     };
     let bytes = packet(&Message::Path(&message.encode()));

@@ -1,6 +1,7 @@
 //! Repair between the two sides of a healed partition.
 
 use super::*;
+use crate::context::delay::{Place, Seen};
 use crate::wire::message::Topic;
 
 #[test]
@@ -8,11 +9,11 @@ fn member_updates_take_turns_only_on_a_link_that_has_shown_load() {
     let mut cluster = Cluster::joined(24, Config::lan());
     let node = &mut cluster.nodes[0];
     let far = 12..24;
-    node.repair.sites.on_refutation(&node.cx);
+    node.cx.on_refutation();
     for slot in far.clone() {
-        node.repair.sites.on_return(slot, &node.cx);
+        node.cx.on_return(slot, 24);
     }
-    node.repair.expect_backlog(&node.cx);
+
     let offers_to_all = |node: &Node, topic| {
         far.clone().all(|slot| {
             let peer = &node.members.get(slot).expect("it has joined").profile;
@@ -25,7 +26,9 @@ fn member_updates_take_turns_only_on_a_link_that_has_shown_load() {
 
     for peer in [12, 13] {
         node.cx.now = node.cx.now + SECOND;
-        node.cx.on_round_trip(addr(peer), SECOND);
+        let member = &node.members.get(peer).expect("it has joined").profile;
+        let place = Place::of_member(peer, member, &node.cx);
+        node.cx.on_round_trip(place, SECOND, Seen::Nothing);
     }
     assert!(!offers_to_all(node, Topic::Members));
 }

@@ -72,10 +72,19 @@ fn a_verdict_without_a_suspicion_only_begins_one() {
 }
 
 #[test]
-fn an_early_verdict_counts_only_for_an_isolated_failure() {
-    for (suspects, failed) in [(&[7][..], &[7][..]), (&[7, 8], &[])] {
+fn an_early_verdict_counts_only_for_an_isolated_member_that_refuses_connections() {
+    for (suspects, refuses, failed) in [
+        (&[7][..], true, &[7][..]),
+        (&[7], false, &[]),
+        (&[7, 8], true, &[]),
+    ] {
         let mut cluster = suspected(suspects, 2 * SECOND);
         silence(&mut cluster, 7);
+        if refuses {
+            cluster.refusing.insert((0, 7));
+        } else {
+            cluster.filtered.insert((0, 7));
+        }
         receive(&mut cluster, 0, &[7], VERDICT);
         cluster.run(SECOND);
         assert_eq!(failed_at_node_0(&cluster), failed);

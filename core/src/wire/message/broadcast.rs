@@ -127,6 +127,14 @@ pub(crate) enum Payload<'a> {
         from: RawName<'a>,
         id: u64,
     },
+    /// The sender is slow or loses packets, and asks for timeouts of at least this length. Versions before 0.1.6 forward
+    /// and skip this.
+    Ailing {
+        from: RawName<'a>,
+        millis: u32,
+        /// Keeps forwarders from dropping an equal declaration as a duplicate.
+        seq: u32,
+    },
 }
 
 /// Why a message or request is not handled. The order of the variants is part of the wire format.

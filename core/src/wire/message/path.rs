@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::broadcast::trailing;
 use super::{Fragment, RawName};
 
 /// The content of [`Message::Path`](super::Message::Path): one leg of a path.
@@ -19,6 +20,9 @@ pub(crate) struct PathMessage<'a> {
     /// How many other legs the body encloses, each of which has taken a detour itself.
     pub(crate) nesting: u8,
     pub(crate) body: PathBody<'a>,
+    /// Identifies a challenge, and is repeated in its answers. Version 0.1.5 omits and ignores this.
+    #[serde(deserialize_with = "trailing", skip_serializing_if = "Option::is_none")]
+    pub(crate) token: Option<u32>,
 }
 
 /// A member at one address. A relay must not make a member that has moved look alive at its former address.

@@ -113,16 +113,6 @@ impl<'a> Bench<'a> {
         Ok(world)
     }
 
-    /// Returns a world for more pauses than the scenario has. Their late acks can trigger lag warnings, which would
-    /// give suspects longer timeouts than they have in the real cluster.
-    pub(super) fn world_for_pauses(&mut self) -> Result<World, Failure> {
-        let mut world = self.world()?;
-        for node in world.hosts.iter_mut().filter_map(|host| host.running()) {
-            node.mute_lag_warnings();
-        }
-        Ok(world)
-    }
-
     /// Runs in steps until `done` returns `true`, or for [`PATIENCE`]. Returns `false` in the latter case.
     pub(super) fn run_until(
         &mut self,
@@ -187,7 +177,7 @@ impl<'a> Bench<'a> {
 
     /// Pauses nodes only until they are suspected, which is what a run of lost packets does.
     pub(super) fn provoke_suspicions(&mut self, silence: &Silence) -> Result<Sample, Failure> {
-        let mut world = self.world_for_pauses()?;
+        let mut world = self.world()?;
         let mut provoked = 0;
         while provoked < PROVOKED_SUSPICIONS && !self.is_stopped {
             let mut paused = self.few_nodes();
@@ -225,32 +215,5 @@ impl<'a> Bench<'a> {
             world.now() >= latest || world.now() >= soonest && !Watch::of(world).has_timers()
         };
         self.run_until(world, SECOND, is_settled).map(drop)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::scenario::Trial;
-
-    #[test]
-    fn no_warning_of_a_lag_protects_a_paused_node() -> Result<(), Failure> {
-        // Only the round trip between the last two regions exceeds the probe timeout, so the first measures no lag.
-        let scenario = "
-            lasts = '1m'
-            cluster.nodes = 60
-            config.detection_time = '2s'
-            network.regions.nodes = [20, 20, 20]
-            network.regions.distances = [['0s', '1ms', '1ms'], ['1ms', '0s', '80ms'], ['1ms', '80ms', '0s']]";
-        let model = Trial::parse(scenario).expect("it is valid").model();
-        let mut goes_on = || true;
-        let mut bench = Bench::new(&model, 0, &mut goes_on);
-        for (mut world, fails) in [(bench.world()?, false), (bench.world_for_pauses()?, true)] {
-            world.run_for(10 * SECOND)?;
-            world.pause(0);
-            world.run_for(3 * SECOND)?;
-            assert_eq!(world.holders(0, Status::Failed) > 0, fails);
-        }
-        Ok(())
     }
 }

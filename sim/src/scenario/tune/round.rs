@@ -48,7 +48,7 @@ impl Bench<'_> {
         strata: &mut [Stratum],
         others: &mut Sample,
     ) -> Result<f64, Failure> {
-        let mut world = self.world_for_pauses()?;
+        let mut world = self.world()?;
         let began = world.now();
         self.plan_the_rest(&mut world, round.length);
         let mut pauses = Pauses::new();

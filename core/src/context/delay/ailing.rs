@@ -1,0 +1,127 @@
+//! A node's own health on links, and the members that have declared theirs to be poor.
+//!
+//! In a large cluster most parents have never sent to their child. Each would find out anew that it is sick, with
+//! retransmissions and searches that overload it further. The member sees trouble with all of its peers, so it says so once.
+//! That makes it a leaf of the tree, and the last choice as a root, a helper or a relay.
+
+use alloc::collections::BTreeMap;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::allowance::Allowance;
+use super::records::MAX_PEERS;
+use super::{MAX_LAG_PROBES, TIMEOUT_MARGIN};
+use crate::context::Cx;
+
+/// The number of acks over which the averages are taken.
+const SAMPLES: u32 = 16;
+
+/// The percentage of troubled acks from which a node is ailing. A loss of one packet in four reaches it.
+const AILING_PERCENT: u32 = 44;
+
+/// Probe intervals for which a declaration holds. It costs a broadcast, and an outdated one does little harm.
+const DECLARED_PROBES: u32 = 300;
+
+/// If more members than one in this many are ailing, the network is to blame, and no further one declares it.
+const MEMBERS_PER_AILING: usize = 4;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Ailing {
+    /// The moving sum of the percentages of troubled acks.
+    trouble: u32,
+    /// A decaying maximum of their round trips.
+    round_trip: Duration,
+    /// The sender of the last ack. Its retransmissions are acknowledged in a row, and count once.
+    latest: Option<SocketAddr>,
+    /// The timeouts that members have asked for, including this node.
+    declared: BTreeMap<SocketAddr, Allowance>,
+}
+
+impl Ailing {
+    /// Notes an ack. Its `weight` is one if it has waited or needed a retransmission, two if it was late, and otherwise zero.
+    #[inline]
+    pub(super) fn on_ack(&mut self, from: SocketAddr, round_trip: Duration, weight: u32) {
+        let is_calm = self.trouble == 0 && weight == 0;
+        if !is_calm && self.latest.replace(from) != Some(from) {
+            self.add(round_trip, weight);
+        }
+    }
+
+    fn add(&mut self, round_trip: Duration, weight: u32) {
+        self.trouble -= self.trouble.div_ceil(SAMPLES);
+        self.trouble += 100 * weight;
+        self.round_trip = round_trip.max(self.round_trip - self.round_trip / SAMPLES);
+    }
+}
+
+impl Cx {
+    /// Notes that a tick has come `late`, because inputs queue for this node or it does not get to run. That counts like a late ack,
+    /// of which an overloaded node reads too few.
+    #[inline]
+    pub(crate) fn on_late_tick(&mut self, late: Duration) {
+        if late > self.params.probe_timeout / 2 && self.allows_for_delays() {
+            self.delays.ailing.add(late, 2);
+        }
+    }
+
+    /// Returns the timeout that a member has asked for; `None` unless it has declared that it is ailing.
+    #[inline]
+    pub(super) fn declared_delay(&self, member: SocketAddr) -> Option<Duration> {
+        let declared = self.delays.ailing.declared.get(&member)?;
+        Some(declared.at(self.now)).filter(|delay| !delay.is_zero())
+    }
+
+    #[inline]
+    pub(crate) fn is_ailing(&self, member: SocketAddr) -> bool {
+        self.declared_delay(member).is_some()
+    }
+
+    /// Returns the timeout to ask a cluster of `members` for, if this node is ailing and has to declare that.
+    #[inline]
+    pub(crate) fn take_declaration(&mut self, members: usize) -> Option<Duration> {
+        let ailing = &self.delays.ailing;
+        if ailing.trouble < AILING_PERCENT * SAMPLES {
+            return None;
+        }
+        let delay = (ailing.round_trip * 2).min(self.params.probe_interval * MAX_LAG_PROBES);
+        let is_due = if self.is_ailing(self.addr) {
+            // A distant node would repeat this for ever, so only one whose round trips keep growing asks for more.
+            let granted = self
+                .peer_delay(self.addr)
+                .max(self.params.probe_interval * 3 / 2);
+            delay > granted * 2
+        } else {
+            ailing.declared.len() < MAX_PEERS.min(members / MEMBERS_PER_AILING)
+        };
+        (is_due && self.may_speak_among(members)).then(|| {
+            self.on_declaration(self.addr, delay);
+            delay
+        })
+    }
+
+    /// Handles a member's declaration that it is ailing.
+    pub(crate) fn on_declaration(&mut self, member: SocketAddr, delay: Duration) {
+        let (interval, timeout) = (self.params.probe_interval, self.params.probe_timeout);
+        // A longer delay counts like a late ack, so it ends as soon as the member answers promptly.
+        if delay > timeout {
+            let delay = delay.min(interval * MAX_LAG_PROBES);
+            self.delays
+                .records
+                .on_late_peer(member, delay, self.now, interval);
+        }
+        let delay = delay.max(TIMEOUT_MARGIN).min(timeout);
+        let memory = interval * DECLARED_PROBES;
+        let declared = &mut self.delays.ailing.declared;
+        if declared.len() < MAX_PEERS || declared.contains_key(&member) {
+            let allowance = declared.entry(member).or_default();
+            allowance.raise(delay, memory, self.now);
+        }
+    }
+
+    pub(super) fn reap_declarations(&mut self) {
+        let declared = &mut self.delays.ailing.declared;
+        declared.retain(|_, allowance| !allowance.at(self.now).is_zero());
+    }
+}

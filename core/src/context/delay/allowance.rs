@@ -1,0 +1,65 @@
+//! A delay that timeouts allow for, until it is no longer confirmed.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::time::Instant;
+
+/// Probe intervals, and delays, for which a shared delay is expected to last.
+const MEMORY_PROBES: u32 = 3;
+
+/// How long an answer may take, and until when that holds.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Allowance {
+    until: Instant,
+    delay: Duration,
+}
+
+impl Allowance {
+    /// Returns the delay, or zero if it has ended.
+    #[inline]
+    pub(super) fn at(self, now: Instant) -> Duration {
+        if now < self.until {
+            self.delay
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    /// Allows at least `delay` for the time of `memory`. A longer delay shrinks in steps.
+    pub(super) fn raise(&mut self, delay: Duration, memory: Duration, now: Instant) {
+        self.delay = delay.max(self.at(now) * 3 / 4);
+        self.until = now + memory;
+    }
+}
+
+/// A delay that two peers have shown. Others behind the same link probably share it.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct SharedDelay {
+    pub(super) allowance: Allowance,
+    /// The peer that was late last, and when.
+    latest: Option<(SocketAddr, Instant)>,
+}
+
+impl SharedDelay {
+    /// Notes that a peer needs `delay`.
+    pub(super) fn on_late(
+        &mut self,
+        peer: SocketAddr,
+        delay: Duration,
+        now: Instant,
+        probe_interval: Duration,
+    ) {
+        // The longer the delay, the rarer are the acks that renew it.
+        let memory = (probe_interval + delay) * MEMORY_PROBES;
+        let is_shared = self
+            .latest
+            .is_some_and(|(other, at)| other != peer && now.since(at) < memory);
+        if is_shared {
+            self.allowance.raise(delay, memory, now);
+        }
+        self.latest = Some((peer, now));
+    }
+}

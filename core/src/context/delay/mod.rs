@@ -1,0 +1,348 @@
+//! How late the answers of a peer may be. `docs/internals/timeouts.md` derives every timeout from this.
+//!
+//! Evidence about a peer applies to that peer. A late ack lengthens the timeouts towards its sender, and a prompt one
+//! ends that. Late acks count for other members only while nothing speaks against a link that they share:
+//!
+//! - for a whole site, from the late acks of two of its members until a prompt ack of any;
+//! - for the other side of a partition that has just healed;
+//! - for all, while so many members are suspects that the network is to blame.
+//!
+//! The files are:
+//!
+//! - `records`: the late peers, and the sites
+//! - `ailing`: this node's own health, and what members declare of theirs
+//! - `warnings`: the delay that other nodes have measured
+//! - `relays`: the delay of an overloaded relay
+//! - `pings`: the times of pings, for acks that are no longer awaited
+//! - `allowance`: a delay that ends unless it is confirmed
+
+mod ailing;
+mod allowance;
+mod pings;
+mod records;
+mod relays;
+#[cfg(test)]
+mod tests;
+mod warnings;
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use self::ailing::Ailing;
+use self::allowance::SharedDelay;
+use self::pings::TimedPings;
+use self::records::Records;
+use self::warnings::Warnings;
+use super::Cx;
+use super::peer::Peer;
+use super::timers::Timer;
+use crate::config::Lifeguard;
+use crate::member::{Profile, Slot, region_at};
+use crate::time::Instant;
+
+/// The least that a timeout adds to the round-trip time. It absorbs scheduling delays.
+pub(crate) const TIMEOUT_MARGIN: Duration = Duration::from_millis(20);
+
+/// Probe intervals for which a node remembers how a peer has answered, an outage, and the end of a partition.
+pub(crate) const PEER_MEMORY_PROBES: u32 = 30;
+
+/// The longest lag, in probe intervals.
+const MAX_LAG_PROBES: u32 = 8;
+
+/// The lag that is expected after a partition, in probe intervals.
+const EXPECTED_LAG_PROBES: u32 = 2;
+
+/// The members that may begin a broadcast about delays at any one time, on average.
+const SPEAKERS: u64 = 128;
+
+/// Where a peer is, as far as its delay depends on that.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Place {
+    addr: SocketAddr,
+    region: u16,
+    /// Whether it may be on the other side of a partition that has just healed.
+    is_across: bool,
+}
+
+impl Place {
+    /// Returns the place of a link's peer, whose side of a partition is not known.
+    #[inline]
+    pub(crate) fn of_link(peer: &Peer, cx: &Cx) -> Self {
+        Self {
+            addr: peer.dest.addr,
+            region: region_at(peer.position),
+            is_across: cx.expects_lag(),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn of_member(slot: Slot, member: &Profile, cx: &Cx) -> Self {
+        Self {
+            addr: member.addr,
+            region: region_at(member.position),
+            is_across: cx.expects_lag() && cx.partition.has_separated(slot),
+        }
+    }
+}
+
+/// What a link has seen of the packet that an ack answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Seen {
+    Nothing,
+    /// It has waited in a queue, although its ack may be in time.
+    Queue,
+    /// It, or the one before it, has timed out.
+    Timeout,
+}
+
+/// What a node knows about late answers.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Delays {
+    records: Records,
+    /// When many members were last suspects at once.
+    outage_at: Option<Instant>,
+    ailing: Ailing,
+    warnings: Warnings,
+    /// When an ack last arrived in time.
+    prompt_at: Instant,
+    relays: SharedDelay,
+    pub(crate) pings: TimedPings,
+}
+
+impl Cx {
+    /// Notes an ack on a direct path.
+    ///
+    /// Returns `true` if its peer begins to lag. Another ping then tells a slow peer from one that has paused.
+    #[inline]
+    pub(crate) fn on_round_trip(&mut self, from: Place, round_trip: Duration, seen: Seen) -> bool {
+        if !self.allows_for_delays() {
+            return false;
+        }
+        let is_late = round_trip > self.params.probe_timeout;
+
+        let is_sick = self.is_sick(from);
+        let is_troubled = is_late || seen != Seen::Nothing;
+        if !(is_sick && is_troubled) {
+            self.delays.ailing.on_ack(
+                from.addr,
+                round_trip,
+                u32::from(is_troubled) + u32::from(is_late),
+            );
+        }
+        if !is_late && seen != Seen::Queue {
+            self.delays.prompt_at = self.now;
+            if self.delays.records.on_prompt_ack(from, self.now) {
+                // The packets in flight to its site have no queue to wait for.
+                self.timers.set_earlier(Timer::Link, self.now);
+            }
+            return false;
+        }
+        self.counters.late_acks += u64::from(is_late);
+        let was_lagging = !self.peer_lag(from.addr).is_zero();
+        let delay = self.delay_after(round_trip);
+        let interval = self.params.probe_interval;
+        let records = &mut self.delays.records;
+        // A slow site explains the delay of all its members.
+        if records.of_site(from.region, self.now).is_zero()
+            || !records.of_peer(from.addr, self.now).is_zero()
+        {
+            records.on_late_peer(from.addr, delay, self.now, interval);
+        }
+        if !is_sick {
+            records.on_late_site(from, delay, self.now, interval);
+        }
+        !was_lagging && !self.peer_lag(from.addr).is_zero()
+    }
+
+    /// Notes a late ack to a ping for another node. That node has found the peer silent, and finds out by itself whether it has
+    /// only paused, so this counts only for the site.
+    pub(crate) fn on_late_helped_ack(&mut self, from: Place, round_trip: Duration) {
+        if self.allows_for_delays() && !self.is_sick(from) {
+            let delay = self.delay_after(round_trip);
+            self.delays
+                .records
+                .on_late_site(from, delay, self.now, self.params.probe_interval);
+        }
+    }
+
+    /// Returns `true` if a peer is known to be late while its site is not. Its trouble says nothing about the site, or about
+    /// this node.
+    #[inline]
+    fn is_sick(&self, peer: Place) -> bool {
+        !self.peer_delay(peer.addr).is_zero()
+            && self.delays.records.of_site(peer.region, self.now).is_zero()
+    }
+
+    /// Returns the delay to allow after a late round trip.
+    fn delay_after(&self, round_trip: Duration) -> Duration {
+        let longest = self.params.probe_interval * MAX_LAG_PROBES;
+        (round_trip * 2).clamp(self.params.probe_timeout, longest)
+    }
+
+    /// Returns `false` for plain SWIM, and for the model of HashiCorp's agent.
+    #[inline]
+    fn allows_for_delays(&self) -> bool {
+        !self.ignores_lag && self.params.lifeguard != Lifeguard::OFF
+    }
+
+    /// Notes the round trip of a probe. Only probes choose their peers at random, so only they show a site's distance.
+    #[inline]
+    pub(crate) fn on_probe_round_trip(&mut self, from: Place, round_trip: Duration) {
+        self.delays.records.on_probe(from.region, round_trip);
+    }
+
+    /// Notes that so many members are suspects that prompt acks of the others prove nothing about them.
+    pub(crate) const fn on_outage(&mut self) {
+        self.delays.outage_at = Some(self.now);
+    }
+
+    /// Frees the memory of delays that have ended, and of pings that no queue can still hold.
+    pub(crate) fn reap_delays(&mut self) {
+        let longest = self.params.probe_interval * 2 * MAX_LAG_PROBES;
+        self.delays.pings.reap(longest, self.now);
+        self.delays.records.reap(self.now);
+        self.reap_declarations();
+    }
+
+    /// Returns the round trip to assume for a peer that has not answered yet.
+    pub(crate) fn usual_round_trip(&self, to: Place) -> Duration {
+        self.delays.records.round_trip(to.region)
+    }
+
+    /// Returns how long an ack from a peer may take because of queues. It is zero unless acks have been late.
+    #[inline]
+    pub(crate) fn delay(&self, to: Place) -> Duration {
+        let expected = match to.is_across {
+            true => self.params.probe_interval * EXPECTED_LAG_PROBES,
+            false => Duration::ZERO,
+        };
+        self.measured_delay(to).max(expected)
+    }
+
+    /// Returns the part of the [delay](Self::delay) that acks have shown.
+    #[inline]
+    pub(crate) fn measured_delay(&self, to: Place) -> Duration {
+        self.peer_delay(to.addr).max(self.site_delay(to))
+    }
+
+    /// Returns the part of the [delay](Self::delay) that a peer's own acks have shown, or that it has declared.
+    #[inline]
+    pub(crate) fn peer_delay(&self, peer: SocketAddr) -> Duration {
+        let declared = self.declared_delay(peer).unwrap_or_default();
+        self.delays.records.of_peer(peer, self.now).max(declared)
+    }
+
+    #[inline]
+    fn site_delay(&self, to: Place) -> Duration {
+        if to.is_across || self.is_in_outage() {
+            self.shared_delay()
+        } else {
+            self.delays.records.of_site(to.region, self.now)
+        }
+    }
+
+    /// Returns how much longer than usual a ping waits for a peer. That is its [delay](Self::delay) if round trips
+    /// exceed the probe timeout, and otherwise zero.
+    ///
+    /// A timeout on a full link must mean less load. Otherwise late probes raise suspicions, whose gossip and path
+    /// searches keep the link full.
+    #[inline]
+    pub(crate) fn lag(&self, to: Place) -> Duration {
+        self.lag_at(self.delay(to))
+    }
+
+    /// Returns the part of the [lag](Self::lag) that a peer's own acks have shown.
+    pub(crate) fn peer_lag(&self, peer: SocketAddr) -> Duration {
+        self.lag_at(self.peer_delay(peer))
+    }
+
+    /// Returns the part of the [lag](Self::lag) that other peers have shown. Only that means a full link, and may slow
+    /// down work which succeeds.
+    #[inline]
+    pub(crate) fn site_lag(&self, to: Place) -> Duration {
+        self.lag_at(self.site_delay(to))
+    }
+
+    pub(crate) fn has_late_peers(&self) -> bool {
+        self.delays.records.has_peers()
+    }
+
+    /// Returns the recent round trip of a peer that lags by itself.
+    pub(crate) fn late_round_trip(&self, peer: SocketAddr) -> Option<Duration> {
+        Some(self.peer_lag(peer) / 2).filter(|it| !it.is_zero())
+    }
+
+    /// Returns the same for a site.
+    pub(crate) fn late_round_trip_of_site(&self, region: u16) -> Option<Duration> {
+        let delay = self.delays.records.of_site(region, self.now);
+        Some(self.lag_at(delay) / 2).filter(|it| !it.is_zero())
+    }
+
+    /// Returns `true` if acks have shown that the link to some site is full.
+    pub(crate) fn has_full_link(&self) -> bool {
+        let delay = match self.doubts_network() {
+            true => self.shared_delay(),
+            false => self.delays.records.of_slowest_site(self.now),
+        };
+        !self.lag_at(delay).is_zero()
+    }
+
+    /// Returns `true` if the link to some site is full, or is expected to fill.
+    pub(crate) fn may_have_full_link(&self) -> bool {
+        self.expects_lag() || self.has_full_link()
+    }
+
+    /// Returns how long this many probes take if their peers lag. It is for waits that hold up no healthy member.
+    #[inline]
+    pub(crate) fn time_of_probes(&self, probes: u32) -> Duration {
+        let lag = self.lag_at(self.shared_delay());
+        (self.params.probe_interval + lag) * probes
+    }
+
+    /// Returns the longest delay that several peers have shown, here or to another node.
+    #[inline]
+    fn shared_delay(&self) -> Duration {
+        let warned = self.delays.warnings.allowance.at(self.now);
+        self.delays.records.shared(self.now).max(warned)
+    }
+
+    /// Returns `true` if the delay of some peers may be that of others in their site which answer promptly.
+    fn doubts_network(&self) -> bool {
+        self.expects_lag() || self.is_in_outage()
+    }
+
+    /// Returns `true` if this node is among the members that may begin a broadcast about delays now. Their number must not
+    /// grow with the cluster, because all of them may do so before they hear of each other.
+    fn may_speak_among(&self, members: usize) -> bool {
+        let draw = xxh3_64_with_seed(&self.now.as_nanos().to_le_bytes(), self.id());
+        draw % (members.max(1) as u64) < SPEAKERS
+    }
+
+    #[inline]
+    fn lag_at(&self, delay: Duration) -> Duration {
+        if !delay.is_zero() && delay > self.params.probe_timeout * 2 {
+            delay
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    #[inline]
+    pub(crate) fn is_in_outage(&self) -> bool {
+        let is_recent = |at| self.now.since(at) < self.params.probe_interval * PEER_MEMORY_PROBES;
+        self.delays.outage_at.is_some_and(is_recent)
+    }
+
+    /// Returns `true` while the backlog of a partition may fill a slow link. The first late ack would come after the
+    /// suspicions. Neither plain SWIM nor a fixed detection time allows for that.
+    #[inline]
+    fn expects_lag(&self) -> bool {
+        self.partition.is_healing(self)
+            && self.params.lifeguard.suspicion
+            && self.params.suspicion_max_mult > 0
+            && !self.ignores_lag
+    }
+}

@@ -1,0 +1,78 @@
+//! The times of the pings that were sent because some peer was silent.
+//!
+//! On a full link an ack arrives long after its sender has stopped waiting, and is then the only sign that the peer is
+//! slow rather than gone.
+
+use alloc::collections::VecDeque;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::member::Name;
+use crate::time::Instant;
+
+/// The unanswered pings whose times are kept.
+const MAX_TIMED_PINGS: usize = 64;
+
+/// The latest pings, oldest first.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct TimedPings(VecDeque<TimedPing>);
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct TimedPing {
+    seq: u32,
+    to: SocketAddr,
+    pub(crate) target: Name,
+    /// When it was last sent.
+    pub(crate) sent: Instant,
+    /// Whether it was sent before. An ack may then have taken longer than it seems (Karn's rule).
+    pub(crate) is_repeated: bool,
+    /// Whether another node has asked for it.
+    pub(crate) is_for_peer: bool,
+}
+
+impl TimedPings {
+    fn position(&self, seq: u32, to: SocketAddr) -> Option<usize> {
+        let is_match = |ping: &TimedPing| ping.seq == seq && ping.to == to;
+        self.0.iter().position(is_match)
+    }
+
+    /// Remembers when a ping was sent.
+    pub(crate) fn insert(&mut self, seq: u32, target: &Name, to: SocketAddr, sent: Instant) {
+        let earlier = self.position(seq, to).and_then(|at| self.0.remove(at));
+        if self.0.len() == MAX_TIMED_PINGS {
+            self.0.pop_front();
+        }
+        self.0.push_back(TimedPing {
+            seq,
+            to,
+            target: target.clone(),
+            sent,
+            is_repeated: earlier.is_some(),
+            is_for_peer: false,
+        });
+    }
+
+    /// Notes that another node has asked for the latest ping.
+    pub(crate) fn mark_for_peer(&mut self) {
+        if let Some(ping) = self.0.back_mut() {
+            ping.is_for_peer = true;
+        }
+    }
+
+    /// Returns the ping that an ack answers. One that was repeated stays, because only its last ack shows the delay.
+    pub(crate) fn on_ack(&mut self, seq: u32, from: SocketAddr) -> Option<TimedPing> {
+        let index = self.position(seq, from)?;
+        if self.0[index].is_repeated {
+            return Some(self.0[index].clone());
+        }
+        self.0.remove(index)
+    }
+
+    /// Frees the memory of the pings that are older than `age`.
+    pub(super) fn reap(&mut self, age: Duration, now: Instant) {
+        self.0.retain(|ping| now.since(ping.sent) < age);
+        self.0.shrink_to_fit();
+    }
+}

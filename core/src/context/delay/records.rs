@@ -1,0 +1,172 @@
+//! What acks have shown about each late peer, and about each site.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::allowance::{Allowance, SharedDelay};
+use super::{PEER_MEMORY_PROBES, Place, TIMEOUT_MARGIN};
+use crate::time::Instant;
+
+/// The late peers that have a record. Further ones get the normal timeouts.
+pub(super) const MAX_PEERS: usize = 256;
+
+/// The sites that have a record. Further ones take turns in the last place.
+const MAX_SITES: usize = 32;
+
+/// The members with one `region` tag, or without any.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Site {
+    region: u16,
+    /// The round trip that about a third of the probes exceed.
+    round_trip: Duration,
+    /// The delay of its late peers since the last prompt ack from any of its members.
+    queue: SharedDelay,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Records {
+    /// The peers whose last ack was late, unless their site explained that.
+    peers: BTreeMap<SocketAddr, Allowance>,
+    sites: Vec<Site>,
+    /// The longest delay that a site, or two peers, have at present. It is derived from the other fields.
+    shared: Allowance,
+}
+
+impl Records {
+    #[inline]
+    pub(super) fn of_peer(&self, addr: SocketAddr, now: Instant) -> Duration {
+        self.peers
+            .get(&addr)
+            .map_or(Duration::ZERO, |peer| peer.at(now))
+    }
+
+    #[inline]
+    pub(super) fn of_site(&self, region: u16, now: Instant) -> Duration {
+        self.site(region)
+            .map_or(Duration::ZERO, |site| site.queue.allowance.at(now))
+    }
+
+    pub(super) fn has_peers(&self) -> bool {
+        !self.peers.is_empty()
+    }
+
+    pub(super) fn of_slowest_site(&self, now: Instant) -> Duration {
+        let delays = self.sites.iter().map(|site| site.queue.allowance.at(now));
+        delays.max().unwrap_or_default()
+    }
+
+    #[inline]
+    pub(super) fn shared(&self, now: Instant) -> Duration {
+        self.shared.at(now)
+    }
+
+    /// Returns the usual round trip to a site. One that has not been probed counts as the most distant.
+    pub(super) fn round_trip(&self, region: u16) -> Duration {
+        let all = self.sites.iter().map(|site| site.round_trip);
+        let known = self.site(region).map(|site| site.round_trip);
+        known.or_else(|| all.max()).unwrap_or_default()
+    }
+
+    #[inline]
+    fn site(&self, region: u16) -> Option<&Site> {
+        self.sites.iter().find(|site| site.region == region)
+    }
+
+    /// Returns the record of a site. A new one begins with `round_trip`.
+    #[inline]
+    fn site_mut(&mut self, region: u16, round_trip: Duration) -> &mut Site {
+        let known = self.sites.iter().position(|site| site.region == region);
+        let index = known.unwrap_or_else(|| {
+            self.sites.truncate(MAX_SITES - 1);
+            self.sites.reserve_exact(1);
+            self.sites.push(Site {
+                region,
+                round_trip,
+                queue: SharedDelay::default(),
+            });
+            self.sites.len() - 1
+        });
+        &mut self.sites[index]
+    }
+
+    /// Moves the usual round trip of a site towards that of a probe. It rises by more than twice as much as it falls,
+    /// so it follows a distant third of the members, and not a slow tenth.
+    #[inline]
+    pub(super) fn on_probe(&mut self, region: u16, round_trip: Duration) {
+        let site = self.site_mut(region, round_trip);
+        let before = site.round_trip;
+        site.round_trip = round_trip.clamp(before - before / 4, before * 2 + TIMEOUT_MARGIN);
+    }
+
+    /// Allows a peer at least `delay`, if there is room for its record.
+    #[cold]
+    pub(super) fn on_late_peer(
+        &mut self,
+        addr: SocketAddr,
+        delay: Duration,
+        now: Instant,
+        probe_interval: Duration,
+    ) {
+        if self.peers.len() < MAX_PEERS || self.peers.contains_key(&addr) {
+            let peer = self.peers.entry(addr).or_default();
+            peer.raise(delay, probe_interval * PEER_MEMORY_PROBES, now);
+            self.derive_shared(now);
+        }
+    }
+
+    /// Notes that a member of a site needs `delay`. From the second one on, the whole site gets that.
+    #[cold]
+    pub(super) fn on_late_site(
+        &mut self,
+        from: Place,
+        delay: Duration,
+        now: Instant,
+        probe_interval: Duration,
+    ) {
+        let usual = self.round_trip(from.region);
+        let queue = &mut self.site_mut(from.region, usual).queue;
+        queue.on_late(from.addr, delay, now, probe_interval);
+        self.derive_shared(now);
+    }
+
+    /// Notes a prompt ack: neither its peer nor the link to its site is slow. Returns `true` if the site seemed so.
+    #[inline]
+    pub(super) fn on_prompt_ack(&mut self, from: Place, now: Instant) -> bool {
+        let mut sites = self.sites.iter_mut();
+        let site = sites.find(|site| site.region == from.region);
+        let queue = site.map(|site| core::mem::take(&mut site.queue));
+        let was_slow = queue.is_some_and(|queue| !queue.allowance.at(now).is_zero());
+        if self.peers.remove(&from.addr).is_some() || was_slow {
+            self.derive_shared(now);
+        }
+        was_slow
+    }
+
+    /// Forgets the peers whose delay has ended.
+    pub(super) fn reap(&mut self, now: Instant) {
+        self.peers.retain(|_, peer| !peer.at(now).is_zero());
+        if self.peers.is_empty() {
+            self.peers = BTreeMap::new();
+        }
+        self.derive_shared(now);
+    }
+
+    #[cold]
+    fn derive_shared(&mut self, now: Instant) {
+        let [mut longest, mut second] = [Allowance::default(); 2];
+        for &peer in self.peers.values() {
+            if peer.at(now) > longest.at(now) {
+                [longest, second] = [peer, longest];
+            } else if peer.at(now) > second.at(now) {
+                second = peer;
+            }
+        }
+        let sites = self.sites.iter().map(|site| site.queue.allowance);
+        let shared = sites.chain([second]).max_by_key(|it| it.at(now));
+        self.shared = shared.unwrap_or_default();
+    }
+}

@@ -1,0 +1,83 @@
+use super::*;
+use crate::Config;
+
+const PROMPT: Duration = Duration::from_millis(1);
+const LATE: Duration = Duration::from_millis(900);
+
+fn place(region: u16, host: u8) -> Place {
+    Place {
+        addr: SocketAddr::from(([10, region as u8, 0, host], 7946)),
+        region,
+        is_across: false,
+    }
+}
+
+fn after(acks: &[(Place, Duration)]) -> Cx {
+    let mut cx = Cx::alone(Config::lan());
+    for &(from, round_trip) in acks {
+        cx.now = cx.now + Duration::from_millis(100);
+        cx.on_round_trip(from, round_trip, Seen::Nothing);
+    }
+    cx
+}
+
+#[test]
+fn a_late_ack_counts_for_its_peer_until_that_is_prompt_again() {
+    let (slow, other) = (place(0, 1), place(0, 2));
+    let mut cx = after(&[(slow, LATE), (other, PROMPT)]);
+    assert_eq!((cx.lag(slow), cx.lag(other)), (LATE * 2, Duration::ZERO));
+    cx.on_round_trip(slow, PROMPT, Seen::Nothing);
+    assert_eq!(cx.lag(slow), Duration::ZERO);
+}
+
+#[test]
+fn two_late_peers_count_for_their_site_until_any_of_its_members_is_prompt() {
+    let acks = [
+        (place(1, 1), LATE),
+        (place(0, 1), PROMPT),
+        (place(1, 2), LATE),
+    ];
+    let mut cx = after(&acks);
+    assert_eq!(cx.lag(place(1, 9)), LATE * 2);
+    assert_eq!(cx.lag(place(0, 9)), Duration::ZERO);
+    assert!(cx.has_full_link());
+
+    cx.on_round_trip(place(1, 3), PROMPT, Seen::Nothing);
+    assert_eq!(cx.lag(place(1, 9)), Duration::ZERO);
+    assert_eq!(cx.lag(place(1, 1)), LATE * 2);
+    assert!(!cx.has_full_link());
+}
+
+#[test]
+fn peers_that_are_known_to_be_late_count_for_others_only_in_an_outage() {
+    let slow = [(place(0, 1), LATE), (place(0, 2), LATE)];
+    let mut cx = after(&[&slow[..], &[(place(0, 3), PROMPT)], &slow].concat());
+    assert_eq!(cx.lag(place(0, 9)), Duration::ZERO);
+    cx.on_outage();
+    assert_eq!(cx.lag(place(0, 9)), LATE * 2);
+}
+
+#[test]
+fn a_queue_within_the_probe_timeout_delays_links_and_no_ping() {
+    let mut cx = after(&[]);
+    assert!(!cx.on_round_trip(place(0, 1), LATE / 3, Seen::Queue));
+    assert_eq!(cx.delay(place(0, 1)), LATE * 2 / 3);
+    assert_eq!(cx.lag(place(0, 1)), Duration::ZERO);
+}
+
+#[test]
+fn the_usual_round_trip_follows_a_distant_half_and_not_a_slow_tenth() {
+    let usual_with_one_in = |period: u32| {
+        let mut cx = after(&[]);
+        for probe in 1..100 {
+            let round_trip = match probe % period {
+                0 => LATE / 3,
+                _ => PROMPT,
+            };
+            cx.on_probe_round_trip(place(0, 1), round_trip);
+        }
+        cx.usual_round_trip(place(0, 1))
+    };
+    assert!(usual_with_one_in(2) > LATE / 5);
+    assert!(usual_with_one_in(10) < TIMEOUT_MARGIN);
+}

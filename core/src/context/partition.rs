@@ -1,0 +1,137 @@
+//! The end of the latest partition, and its two sides.
+//!
+//! The members that return together were on the other side of the link that failed. That link may be slow, and a
+//! backlog is about to cross it.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::Cx;
+use super::delay::PEER_MEMORY_PROBES;
+use crate::member::Slot;
+use crate::time::Instant;
+
+/// Probe intervals within which returns and refutations belong to the same partition.
+const EPISODE_PROBES: u32 = 15;
+
+/// Fewer members than this on either side do not fill a link.
+const SMALLEST_SIDE: usize = 3;
+
+const WORD_BITS: usize = u64::BITS as usize;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Partition {
+    /// When the two sides last showed that they are catching up.
+    healing_at: Option<Instant>,
+    /// When a failed member last returned, and when one last did so within a probe interval of another.
+    return_at: Option<Instant>,
+    reunion_at: Option<Instant>,
+    episode: Episode,
+}
+
+/// The returns and refutations that belong together.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Episode {
+    end: Instant,
+    /// A bit for each slot whose member has returned.
+    returned: Vec<u64>,
+    returned_count: usize,
+    /// The live members on the smaller side.
+    smaller_side: usize,
+    /// A partition makes this node refute, and restarts of its peers do not.
+    has_refuted: bool,
+}
+
+impl Episode {
+    fn has_returned(&self, slot: Slot) -> bool {
+        let (word, mask) = locate(slot);
+        self.returned.get(word).is_some_and(|bits| bits & mask != 0)
+    }
+
+    const fn has_two_sides(&self) -> bool {
+        self.has_refuted && self.smaller_side >= SMALLEST_SIDE
+    }
+}
+
+impl Partition {
+    /// Returns `true` if a member was on the other side of the latest partition.
+    pub(crate) fn has_separated(&self, slot: Slot) -> bool {
+        self.episode.has_two_sides() && self.episode.has_returned(slot)
+    }
+
+    pub(crate) const fn smaller_side(&self) -> usize {
+        self.episode.smaller_side
+    }
+
+    /// Returns `true` if several failed members have returned together, less than `time` ago.
+    #[inline]
+    pub(crate) fn has_reunited(&self, time: Duration, cx: &Cx) -> bool {
+        self.reunion_at.is_some_and(|at| cx.now.since(at) < time)
+    }
+
+    /// Returns `true` while two sides are catching up with each other.
+    #[inline]
+    pub(super) fn is_healing(&self, cx: &Cx) -> bool {
+        let is_recent = |at| cx.now.since(at) < cx.params.probe_interval * PEER_MEMORY_PROBES;
+        self.healing_at.is_some_and(is_recent)
+    }
+}
+
+impl Cx {
+    /// Notes that a failed member is alive again, which makes `live` members.
+    pub(crate) fn on_return(&mut self, slot: Slot, live: usize) {
+        let earlier = self.partition.return_at.replace(self.now);
+        if earlier.is_some_and(|at| self.now.since(at) < self.params.probe_interval) {
+            self.partition.reunion_at = Some(self.now);
+        }
+        self.continue_episode(|episode| {
+            episode.returned_count += usize::from(!episode.has_returned(slot));
+            let (word, mask) = locate(slot);
+            if episode.returned.len() <= word {
+                episode.returned.resize(word + 1, 0);
+            }
+            episode.returned[word] |= mask;
+            let own_side = live.saturating_sub(episode.returned_count);
+            episode.smaller_side = own_side.min(episode.returned_count);
+        });
+    }
+
+    /// Notes that this node has refuted an accusation.
+    pub(crate) fn on_refutation(&mut self) {
+        // Without the tree there is no repair, and a node times its probes as HashiCorp's does.
+        let has_tree = self.tree;
+        self.continue_episode(|episode| episode.has_refuted = has_tree);
+    }
+
+    /// Notes that a piece of a backlog has arrived.
+    pub(crate) fn on_backlog(&mut self) {
+        if self.partition.is_healing(self) {
+            self.partition.healing_at = Some(self.now);
+        }
+    }
+
+    /// Changes the episode, or a new one if that is over. Its end is fixed, so that the churn of a large cluster
+    /// does not add up to a partition. Its sides are kept for as long as they are healing.
+    fn continue_episode(&mut self, change: impl FnOnce(&mut Episode)) {
+        if self.partition.episode.end <= self.now {
+            if self.partition.is_healing(self) {
+                return change(&mut self.partition.episode);
+            }
+            self.partition.episode = Episode {
+                end: self.now + self.params.probe_interval * EPISODE_PROBES,
+                ..Episode::default()
+            };
+        }
+        change(&mut self.partition.episode);
+        if self.partition.episode.has_two_sides() {
+            self.partition.healing_at = Some(self.now);
+        }
+    }
+}
+
+/// Returns the word of a slot, and its bit there.
+const fn locate(slot: Slot) -> (usize, u64) {
+    (slot as usize / WORD_BITS, 1 << (slot as usize % WORD_BITS))
+}

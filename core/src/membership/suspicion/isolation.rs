@@ -1,0 +1,119 @@
+//! Tells the failure of one member from a fault of the network, by the other suspects.
+//!
+//! Only an *isolated* failure may end a suspicion early (compare Rapid, USENIX ATC 2018). At the other extreme, an
+//! *outage* lets every suspect share the delay that some peers have shown.
+
+use alloc::collections::BTreeMap;
+
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::context::Cx;
+use crate::member::Slot;
+use crate::membership::Members;
+use crate::membership::table::record::{Record, State};
+use crate::time::Instant;
+use crate::wire::message::RawName;
+
+/// With more suspects than this, each is pinged only once, at the end of its suspicion.
+pub(super) const FEW_SUSPECTS: usize = 32;
+
+/// A failure is still isolated with one other suspect per this many members: a large cluster
+/// always has some.
+const MEMBERS_PER_UNRELATED_SUSPECT: usize = 200;
+
+/// An outage has more suspects than one in this many members, and than this many.
+const MEMBERS_PER_SICK_MEMBER: usize = 8;
+const MAX_SICK_MEMBERS: usize = 4;
+
+/// The members that have refuted late or declared themselves ailing within `flap_timeout`, and when.
+/// Their next suspicion is no news about the network.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Flapping(BTreeMap<Slot, Instant>);
+
+impl Flapping {
+    fn contains(&self, slot: Slot, cx: &Cx) -> bool {
+        let is_recent = |at: &Instant| cx.now.since(*at) < cx.params.flap_timeout;
+        self.0.get(&slot).is_some_and(is_recent)
+    }
+
+    pub(crate) fn reap(&mut self, cx: &Cx) {
+        self.0
+            .retain(|_, at| cx.now.since(*at) < cx.params.flap_timeout);
+    }
+}
+
+impl Members {
+    pub(crate) fn has_few_suspects(&self) -> bool {
+        self.table.count(State::Suspect) <= FEW_SUSPECTS
+    }
+
+    /// Notes that a suspect is about to be cleared by its refutation. A healthy one refutes at once, and after an outage
+    /// thousands do that only once.
+    pub(in crate::membership) fn on_refuted_suspicion(&mut self, slot: Slot, cx: &Cx) {
+        if self.has_few_suspects() && self.has_lasted(slot, cx) {
+            self.flapping.0.insert(slot, cx.now);
+        }
+    }
+
+    /// Handles a member's declaration that it is ailing. It is likely to flap.
+    pub(crate) fn on_ailing(&mut self, name: RawName<'_>, delay: Duration, cx: &mut Cx) {
+        if let Some(slot) = self.table.find(name)
+            && let Some(record) = self.table.get(slot)
+        {
+            cx.on_declaration(record.profile.addr, delay);
+            self.flapping.0.insert(slot, cx.now);
+        }
+    }
+
+    /// Returns `true` if a suspicion is too old to have a prompt refutation in flight.
+    fn has_lasted(&self, slot: Slot, cx: &Cx) -> bool {
+        self.table.age(slot, cx.now) >= cx.params.probe_timeout
+    }
+
+    /// Tells the context if the suspects amount to an outage. Those that flap do not count.
+    pub(in crate::membership) fn check_for_outage(&self, cx: &mut Cx) {
+        let sick = MAX_SICK_MEMBERS.max(self.table.live() / MEMBERS_PER_SICK_MEMBER);
+        let excess = self.table.count(State::Suspect).saturating_sub(sick);
+        let is_suspect = |record: &&Record| record.state() == State::Suspect;
+        let flapping = self
+            .flapping
+            .0
+            .keys()
+            .filter_map(|slot| self.table.get(*slot));
+        if excess > self.flapping.0.len()
+            || excess > 0 && excess > flapping.filter(is_suspect).count()
+        {
+            cx.on_outage();
+        }
+    }
+
+    /// Whether the suspect is the only member in trouble. Members that flap do not delay the failure of one that does not.
+    pub(super) fn is_isolated(&self, slot: Slot, cx: &Cx) -> bool {
+        let tolerated = self.table.live() / MEMBERS_PER_UNRELATED_SUSPECT;
+        let is_steady = !self.flapping.contains(slot, cx);
+        let is_related = |&(other, record): &(Slot, &Record)| {
+            record.state() == State::Suspect
+                && other != slot
+                && self.has_lasted(other, cx)
+                && !(is_steady && self.flapping.contains(other, cx))
+        };
+        // The count saves the pass over the table in most cases.
+        self.has_few_suspects()
+            && (self.table.count(State::Suspect) <= tolerated + 1
+                || self
+                    .table
+                    .iter()
+                    .filter(is_related)
+                    .nth(tolerated)
+                    .is_none())
+    }
+
+    /// Whether a suspect may fail before its minimum timeout.
+    pub(super) fn may_fail_early(&self, slot: Slot, cx: &Cx) -> bool {
+        !cx.params.refusal_timeout.is_zero()
+            && self.is_isolated(slot, cx)
+            && self.is_beyond_tolerance(slot, cx)
+    }
+}

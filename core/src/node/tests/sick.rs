@@ -1,0 +1,86 @@
+//! What a node does about slow peers, and what it reports of them.
+
+use super::*;
+use crate::wire::message::Payload;
+
+#[test]
+fn a_slow_peer_is_reported_until_it_is_prompt_again() {
+    let mut cluster = Cluster::joined(6, Config::lan());
+    cluster.lagging = Some(5);
+    cluster.run(20 * SECOND);
+    let reachability = cluster.nodes[0].reachability();
+    let [slow] = &reachability.slow_peers[..] else {
+        panic!("{reachability:?}");
+    };
+    assert_eq!(slow.member, name(5));
+    assert!((SECOND..3 * SECOND).contains(&slow.round_trip), "{slow:?}");
+    assert_eq!(reachability.slow_sites, []);
+
+    cluster.lagging = None;
+    cluster.run(20 * SECOND);
+    assert_eq!(cluster.nodes[0].reachability().slow_peers, []);
+}
+
+#[test]
+fn a_slow_node_finds_its_whole_site_slow_and_declares_that_it_is_ailing() {
+    let mut cluster = Cluster::joined(
+        8,
+        Config {
+            stream_ping: false,
+            ..Config::lan()
+        },
+    );
+    cluster.lagging = Some(5);
+    for _ in 0..40 {
+        cluster.nodes[5]
+            .user_event("job", b"", false, cluster.now)
+            .unwrap();
+        cluster.run(SECOND / 2);
+    }
+    let sites = cluster.nodes[5].reachability().slow_sites;
+    assert_eq!(Vec::from_iter(sites.iter().map(|it| &it.region)), [&None]);
+    for node in &cluster.nodes {
+        let ailing = (0..8).filter(|n| node.cx.is_ailing(addr(*n)));
+        assert_eq!(Vec::from_iter(ailing), [5]);
+    }
+}
+
+#[test]
+fn warnings_of_a_lag_delay_no_isolated_failure() {
+    let mut cluster = Cluster::joined(40, Config::lan());
+    for n in [1, 2] {
+        let from = name(n);
+        cluster.nodes[n].send_to_all(&Payload::LagWarning {
+            from: (&from).into(),
+            millis: 4_000,
+            seq: 0,
+        });
+    }
+    cluster.down.insert(7);
+    cluster.run(10 * SECOND);
+    for n in (0..40).filter(|n| *n != 7) {
+        assert_eq!(cluster.status(n, 7), Some(Status::Failed));
+    }
+}
+
+#[test]
+fn hosts_that_were_replaced_without_leaving_make_no_minority() {
+    let mut cluster = Cluster::new(9, Config::lan());
+    let join = |cluster: &mut Cluster, n: usize| {
+        cluster.nodes[n].join(&[addr(0)], cluster.now).unwrap();
+        cluster.run(5 * SECOND);
+    };
+    for n in 1..4 {
+        join(&mut cluster, n);
+    }
+    for n in 4..9 {
+        cluster.down.insert(n - 3);
+        cluster.run(DETECTION);
+        join(&mut cluster, n);
+    }
+    assert_eq!(cluster.nodes[0].reachability().side, crate::Side::Majority);
+
+    cluster.down.extend([7, 8]);
+    cluster.run(DETECTION);
+    assert_eq!(cluster.nodes[0].reachability().side, crate::Side::Minority);
+}

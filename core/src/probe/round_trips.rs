@@ -1,0 +1,59 @@
+//! Passes the round trips of pings to the [records of delay](crate::context::delay).
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use super::Detector;
+use crate::context::Cx;
+use crate::context::delay::{Place, Seen};
+use crate::member::{Profile, Slot};
+use crate::membership::Members;
+
+/// Notes the round trip of a probe that was answered in time.
+#[inline]
+pub(crate) fn on_probe_ack(slot: Slot, member: &Profile, round_trip: Duration, cx: &mut Cx) {
+    cx.on_probe_round_trip(Place::of_member(slot, member, cx), round_trip);
+    on_round_trip(slot, member, round_trip, cx);
+}
+
+/// Notes a round trip, and pings its member again if that begins to lag. A prompt answer then shows that it had paused.
+#[inline]
+fn on_round_trip(slot: Slot, member: &Profile, round_trip: Duration, cx: &mut Cx) {
+    if cx.on_round_trip(
+        Place::of_member(slot, member, cx),
+        round_trip,
+        Seen::Nothing,
+    ) {
+        let seq = cx.take_seq();
+        cx.ping(seq, &member.name, cx.dest(member));
+    }
+}
+
+impl Detector {
+    /// Notes the round trip of any other ack that has come directly, even if nothing waits for it any more.
+    #[inline(never)]
+    pub(crate) fn time_ack(&mut self, seq: u32, from: SocketAddr, members: &Members, cx: &mut Cx) {
+        let Some(ping) = cx.delays.pings.on_ack(seq, from) else {
+            return;
+        };
+        let Some(slot) = members.table().find((&ping.target).into()) else {
+            return;
+        };
+        let round_trip = cx.now.since(ping.sent);
+        let is_late = round_trip > cx.params.probe_timeout;
+        if is_late {
+            self.census.take_if(|census| !census.on_late_ack(slot));
+        }
+        let Some(record) = members
+            .get(slot)
+            .filter(|record| record.profile.addr == from)
+        else {
+            return;
+        };
+        if is_late && ping.is_for_peer {
+            cx.on_late_helped_ack(Place::of_member(slot, &record.profile, cx), round_trip);
+        } else if is_late || !ping.is_repeated {
+            on_round_trip(slot, &record.profile, round_trip, cx);
+        }
+    }
+}
