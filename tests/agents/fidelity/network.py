@@ -1,11 +1,12 @@
 """A router, and a network namespace for each host. The router counts and drops their packets."""
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from testbed import hosts
+from testbed import ailments, hosts
 
 # A host's packets count even if they are then dropped. RPC ends at the router, and does not count.
 RULES = """
@@ -23,12 +24,19 @@ table ip router {
     chain faults {
         type filter hook forward priority 1
     }
+    chain brief {
+        type filter hook forward priority 2
+    }
 }
 """
 
 # Bytes of the IP and TCP headers with Linux's default options, and of the further options in a SYN.
 SEGMENT_HEADERS = 52
 SYN_OPTIONS = 8
+
+# The device that delays packets, and the routing table that leads to it.
+DELAY_LINE = "wan-delay"
+DELAY_TABLE = 9
 
 
 @dataclass
@@ -89,10 +97,39 @@ def cut_off(side: list[int]) -> None:
     run("nft -f -", rules)
 
 
-def cut_between(one: range, other: range) -> None:
-    for senders, receivers in ((one, other), (other, one)):
-        match = f"ip saddr {address_set(senders)} ip daddr {address_set(receivers)}"
-        run("nft -f -", f"add rule ip router faults {match} drop")
+def drop(senders: range, receivers: range, packets: str = "", chain: str = "faults") -> None:
+    match = f"ip saddr {address_set(senders)} ip daddr {address_set(receivers)}"
+    run("nft -f -", f"add rule ip router {chain} {match} {packets} drop")
+
+
+def cut_between(one: range, other: range, packets: str = "", chain: str = "faults") -> None:
+    drop(one, other, packets, chain)
+    drop(other, one, packets, chain)
+
+
+def add_firewall(inside: range, outside: range) -> None:
+    """Drops all datagrams between two sets of hosts, and lets only those inside open connections."""
+    cut_between(inside, outside, "ip protocol udp")
+    drop(outside, inside, "tcp flags & (syn | ack) == syn")
+
+
+@contextmanager
+def delayed(distant: Iterable[int], seconds: float) -> Iterator[None]:
+    """Delays what these hosts send and receive. All calls of a run must have the same delay."""
+    settings = Path("/proc/sys/net/ipv4/conf", DELAY_LINE)
+    if not settings.exists():
+        ailments.add_delay_line(DELAY_LINE, seconds)
+        # Packets return on another device than their source is behind. A device without an address fails any check.
+        for device in settings, settings.with_name("all"):
+            (device / "rp_filter").write_text("0")
+        hosts.ip(f"route add default dev {DELAY_LINE} table {DELAY_TABLE}")
+        hosts.ip(*(f"rule add priority 1 iif {device} table main" for device in (DELAY_LINE, "lo")))
+    rules = [f"priority 2 {end} {address(host)} table {DELAY_TABLE}" for host in distant for end in ("from", "to")]
+    hosts.ip(*(f"rule add {rule}" for rule in rules))
+    try:
+        yield
+    finally:
+        hosts.ip(*(f"rule delete {rule}" for rule in rules))
 
 
 def lose(percent: int) -> None:
@@ -117,8 +154,8 @@ def share_link(one: range, other: range, bytes_per_second: int, queue: int) -> N
         hosts.ip(*(f"rule add iif host{host} table {table}" for host in senders))
 
 
-def heal() -> None:
-    run("nft flush chain ip router faults")
+def heal(chain: str = "faults") -> None:
+    run(f"nft flush chain ip router {chain}")
 
 
 def traffic() -> Traffic:

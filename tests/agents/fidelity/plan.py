@@ -1,5 +1,6 @@
 """What real and simulated nodes both do, and the figures that they report."""
 
+from dataclasses import dataclass
 from enum import StrEnum
 
 # Seconds: a whole number of HashiCorp's push/pull periods, at 30 nodes and at 100.
@@ -26,6 +27,23 @@ BACKLOG_PAYLOAD = 400
 # The second of the split in which they begin to.
 BACKLOG_AT = 45
 
+# The fewest nodes for the situations of sites, and the seconds for which one lasts before it is measured.
+SITE_NODES = 12
+SITE_SETTLING = 45
+
+# The one-way delay of a distant host, in seconds.
+DISTANCE = 0.7
+
+# At first, only the last node connects two halves. The seconds until another does too, and until the last starves.
+SECOND_RELAY_AT = 15
+RELAY_STARVES_AT = 20
+
+# The seconds for which an event may try to cross a firewall.
+FIREWALL_LIMIT = 120
+
+# The most that a simulated detection time may differ from the real one.
+TOLERANCE = 0.3
+
 # Seconds within which all nodes must have detected a crash, delivered an event or agreed.
 LIMIT = 180
 
@@ -49,6 +67,10 @@ class Figure(StrEnum):
     LOSS_TRAFFIC = f"Traffic at {LOSS_PERCENT} % loss, B/s"
     ZONES_LATENCY = "Event reaches all of three zones with one cut, ms"
     ZONES_TRAFFIC = "Traffic of those zones, B/s"
+    BESIDE_DISTANT = "Silent host known to the near ones, with two distant members, s"
+    BESIDE_STARVED = "Silent host known to the healthy ones, with three starved members, s"
+    BESIDE_RELAY = "Silent host known to its half, with a starved relay, s"
+    FIREWALL_LATENCY = f"Event crosses a firewall that lets one side dial, s ({FIREWALL_LIMIT}: not by then)"
     THIN_HEALING = f"Split with a backlog heals over 1 Mbit/s, s ({AFTER_SPLIT}: not by then)"
 
     # The simulator has no counterpart to these.
@@ -68,12 +90,49 @@ COMPARED = {
     "silent": [Figure.SILENT],
     "split": [Figure.HEALING, Figure.SPLIT_TRAFFIC],
     "loss": [Figure.REFUTATIONS, Figure.LOSS_TRAFFIC],
-    # Last, because HashiCorp's agent sends its recent events in every later push/pull.
+    # Late, because HashiCorp's agent sends its recent events in every later push/pull.
     "events": [Figure.EVENT_LATENCY, Figure.EVENT_TRAFFIC],
     "zones": [Figure.ZONES_LATENCY, Figure.ZONES_TRAFFIC],
+    "distant": [Figure.BESIDE_DISTANT],
+    "starved": [Figure.BESIDE_STARVED],
+    "relay": [Figure.BESIDE_RELAY],
+    "firewall": [Figure.FIREWALL_LATENCY],
     # Nothing can follow it, because the cluster may not recover.
     "thin": [Figure.THIN_HEALING],
 }
+
+SITES = ["distant", "starved", "relay", "firewall"]
+DETECTIONS = [Figure.KILLED, Figure.SILENT, Figure.BESIDE_DISTANT, Figure.BESIDE_STARVED, Figure.BESIDE_RELAY]
+
+
+@dataclass
+class Sickness:
+    """Some members are sick, the others send an event per second, and one of those loses power."""
+
+    figure: Figure
+    size: int
+    distant: tuple[int, ...] = ()
+    starved: tuple[int, ...] = ()
+    # Two sets that reach each other only through the last two nodes.
+    halves: tuple[range, range] | None = None
+    victim: int = 2
+
+    @staticmethod
+    def named(name: str, size: int) -> "Sickness":
+        half = (size - 2) // 2
+        halves = range(half), range(half, size - 2)
+        return {
+            "distant": Sickness(Figure.BESIDE_DISTANT, size, distant=(1, 6)),
+            "starved": Sickness(Figure.BESIDE_STARVED, size, starved=(1, 4, 6)),
+            "relay": Sickness(Figure.BESIDE_RELAY, size, starved=(size - 1,), halves=halves),
+        }[name]
+
+    def senders(self) -> list[int]:
+        return [node for node in range(self.size) if node not in (*self.distant, *self.starved, self.victim)]
+
+    def observers(self) -> list[int]:
+        """Returns the healthy nodes that have a direct path to the victim."""
+        return [node for node in self.senders() if not self.halves or node in self.halves[0]]
 
 
 def in_zones(events: Samples) -> Samples:

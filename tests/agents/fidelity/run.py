@@ -5,10 +5,11 @@
     tests/agents/fidelity/run.py /usr/bin/serf target/release/serf-sim --nodes 30 --hashicorp
 
 Traffic is the mean per node, of datagrams with their IP and UDP headers and of the payload of streams.
-The simulator does not count TCP headers, so they have rows of their own. A run takes about 25 minutes,
-and fails if a measurement did not happen. On a busy machine, start it with `nice -n -15`.
+The simulator does not count TCP headers, so they have rows of their own. A run takes about 50 minutes.
+It fails if a measurement did not happen, or if a simulated detection time is over 30 % from the real one.
+On a busy machine, start it with `nice -n -15`.
 
-Needs iproute2, nftables and user namespaces. Everything that the run starts ends with its namespaces.
+Needs iproute2, nftables, /dev/net/tun and user namespaces. Everything that the run starts ends with its namespaces.
 """
 
 import argparse
@@ -22,8 +23,19 @@ from collections.abc import Callable
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-from plan import COMPARED, Failure, Figure, Samples
+import simulated_sites
+from plan import (
+    COMPARED,
+    DETECTIONS,
+    SITE_NODES,
+    SITES,
+    TOLERANCE,
+    Failure,
+    Figure,
+    Samples,
+)
 from real import Fleet
+from real_sites import Sites
 from simulated import Simulator
 from testbed.hosts import isolate
 
@@ -54,6 +66,10 @@ def simulate(options: argparse.Namespace) -> Samples:
         "events": simulator.events,
         "loss": simulator.loss,
         "zones": simulator.zones,
+        "distant": lambda seed: simulated_sites.sick(simulator, "distant", seed),
+        "starved": lambda seed: simulated_sites.sick(simulator, "starved", seed),
+        "relay": lambda seed: simulated_sites.sick(simulator, "relay", seed),
+        "firewall": lambda seed: simulated_sites.firewall(simulator, seed),
         "thin": simulator.thin,
     }
     total: Samples = {}
@@ -67,6 +83,7 @@ def simulate(options: argparse.Namespace) -> Samples:
 def measure(options: argparse.Namespace) -> Samples:
     progress(f"starting {options.nodes} agents")
     fleet = Fleet(options.agent, options.nodes, options.flag)
+    sites = Sites(fleet)
     scenarios: dict[str, Callable[[], Samples]] = {
         "idle": fleet.idle,
         "killed": lambda: fleet.crash(is_silent=False),
@@ -75,9 +92,14 @@ def measure(options: argparse.Namespace) -> Samples:
         "events": lambda: fleet.events(options.random_payloads),
         "loss": fleet.loss,
         "zones": lambda: fleet.zones(options.random_payloads),
+        "distant": lambda: sites.sick("distant"),
+        "starved": lambda: sites.sick("starved"),
+        "relay": lambda: sites.sick("relay"),
+        "firewall": sites.firewall,
         "thin": fleet.thin,
     }
     rounds = {"killed": options.crashes, "silent": options.crashes, "split": options.splits}
+    rounds |= dict.fromkeys(SITES, options.sites)
     trials = [name for name in options.scenarios for _ in range(rounds.get(name, 1))]
     total: Samples = {}
     for nth, name in enumerate(trials, 1):
@@ -128,6 +150,13 @@ def table(real: Samples, simulated: Samples, scenarios: list[str]) -> str:
     return "\n".join(rows)
 
 
+def check_detections(real: Samples, simulated: Samples) -> None:
+    for figure in (figure for figure in DETECTIONS if figure in simulated):
+        ratio = statistics.median(simulated[figure]) / statistics.median(real[figure])
+        if abs(ratio - 1) > TOLERANCE:
+            raise Failure(f"'{figure}' is {ratio:.2f} times the real time, expected within {TOLERANCE:.0%}")
+
+
 def program(text: str) -> Path:
     if not os.access(text, os.X_OK) or os.path.isdir(text):
         raise argparse.ArgumentTypeError(f"{text} is not the path of a program")
@@ -147,9 +176,10 @@ def parse_options() -> argparse.Namespace:
     add("simulator", type=program, help="the serf-sim program")
     add("--hashicorp", action="store_true", help="the agent is HashiCorp's, so simulate its preset")
     add("--nodes", type=int, default=30, help="from 4 to 250 [default: 30]")
-    add("--scenarios", nargs="+", choices=COMPARED, default=COMPARED, help="[default: all]")
+    add("--scenarios", nargs="+", choices=COMPARED, help="[default: all that the size allows]")
     add("--crashes", type=positive, default=11, help="real crashes of each kind [default: 11]")
     add("--splits", type=positive, default=3, help="real splits [default: 3]")
+    add("--sites", type=positive, default=5, help=f"real runs of each of {', '.join(SITES)} [default: 5]")
     add("--seeds", type=positive, default=7, help="simulations of each scenario [default: 7]")
     add("--set", action="append", default=[], metavar="KEY=VALUE", help="a further key for the simulator")
     add("--flag", action="append", default=[], help="for the agents, as in --flag=-tag=role=web")
@@ -162,7 +192,11 @@ def parse_options() -> argparse.Namespace:
         parser.error(f"--nodes is {options.nodes}, expected 4 to 250")
     if options.save and not os.access(options.save.parent, os.W_OK):
         parser.error(f"cannot write to {options.save.parent}")
-    options.scenarios = [name for name in COMPARED if name in options.scenarios]
+    possible = [name for name in COMPARED if name not in SITES or options.nodes >= SITE_NODES]
+    wanted = options.scenarios or possible
+    if impossible := [name for name in wanted if name not in possible]:
+        parser.error(f"--nodes is {options.nodes}, but {impossible[0]} needs {SITE_NODES}")
+    options.scenarios = [name for name in possible if name in wanted]
     return options
 
 
@@ -172,7 +206,9 @@ def main() -> int:
         isolate()
     try:
         simulated = simulate(options)
-        print(table(measure_or_load(options), simulated, options.scenarios))
+        real = measure_or_load(options)
+        print(table(real, simulated, options.scenarios))
+        check_detections(real, simulated)
     except (Failure, OSError, subprocess.CalledProcessError) as failure:
         print(f"error: {failure}", file=sys.stderr)
         return 1

@@ -41,6 +41,7 @@ WARM_UP = 2
 
 @dataclass
 class Report:
+    began_at: float
     bytes_per_second: float
     healed_after: float | None
     detected_after: list[float]
@@ -68,6 +69,7 @@ class Simulator:
             raise Failure(f"seed {seed} ran for {report['simulated']} s instead of {seconds} s")
         headers = report["datagrams_per_node_per_second"] * IP_AND_UDP_HEADERS
         return Report(
+            report["began_at"],
             report["bytes_per_node_per_second"] + headers,
             report["converged_after"],
             report["noticed_last"],

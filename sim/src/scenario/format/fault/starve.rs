@@ -34,7 +34,7 @@ fn usual_slice() -> Span {
     Span(Duration::from_millis(3))
 }
 
-/// With this cost, simulated nodes delay their peers as much as starved agents were measured to.
+/// With this cost, simulated nodes delay their peers about as much as unoptimised, starved agents do.
 fn usual_cost() -> Span {
     Span(Duration::from_micros(150))
 }
