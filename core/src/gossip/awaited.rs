@@ -66,11 +66,15 @@ impl Gossip {
             deadline,
         });
         self.watch_awaited(cx);
-        // A node that has left does not count as live.
-        let own = members.get(cx.me);
-        let live = own.is_some_and(|own| own.state().is_live());
-        let others = members.table().live() - usize::from(live);
-        (others == 0).then(|| self.end(self.awaited.len() - 1, true, members, cx))
+        (!members.has_live_peer(cx)).then(|| self.end(self.awaited.len() - 1, true, members, cx))
+    }
+
+    /// Moves the deadline of a waiting command to the present.
+    pub(crate) fn time_out(&mut self, id: CommandId, cx: &mut Cx) {
+        if let Some(awaited) = self.awaited.iter_mut().find(|it| it.id == id) {
+            awaited.deadline = cx.now;
+            self.watch_awaited(cx);
+        }
     }
 
     /// Returns the next command whose message has reached the retransmit limit.

@@ -189,6 +189,12 @@ impl Members {
         self.get(cx.me).expect("a node never forgets itself")
     }
 
+    /// Returns `true` if a member other than this node is live.
+    pub(crate) fn has_live_peer(&self, cx: &Cx) -> bool {
+        let own = self.get(cx.me).filter(|own| own.state().is_live());
+        self.table.live() > usize::from(own.is_some())
+    }
+
     pub(crate) fn named(&self, name: RawName<'_>) -> Option<&Record> {
         self.table.get(self.table.find(name)?)
     }

@@ -164,6 +164,9 @@ impl Node {
                 let why = StreamFailure::MemberGone;
                 self.direct.fail_if(peer, |_| true, why, &mut self.cx);
             }
+            if kind == MemberEventKind::Leave {
+                self.on_member_left();
+            }
         }
     }
 

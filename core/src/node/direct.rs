@@ -60,7 +60,7 @@ impl Node {
     /// requests. Completes with [`Outcome::Sent`](crate::Outcome::Sent).
     ///
     /// The requester takes the first reply, and ignores a late one. A leaving node departs only once its replies
-    /// have ended. After that, requesters stop waiting.
+    /// have ended, or [their time is up](Self::leave). After that, requesters stop waiting.
     ///
     /// # Errors
     /// Fails if the requester is gone, the payload exceeds the limit of [`send`](Self::send), 512 replies to

@@ -1,7 +1,8 @@
 //! This node's graceful leave.
 //!
 //! 1. It gossips its intent, so that no member reports a failure.
-//! 2. It completes its replies, because requesters stop waiting when they learn of the departure.
+//! 2. It completes its replies, because requesters stop waiting when they learn of the departure. A large reply to a
+//!    silent member takes many minutes to fail, so this wait has a deadline.
 //! 3. It gossips its departure. Gossip is not acknowledged, and all of it may go to members that have just failed. So
 //!    it also sends the departure with pings, until a member answers.
 //! 4. It stops.
@@ -37,6 +38,8 @@ pub(super) struct Leave {
     departs_at: Instant,
     /// The deadline for broadcasting the departure, and for its ack.
     deadline: Instant,
+    /// The end of the wait for replies, once that has begun.
+    replies_due: Option<Instant>,
     complete: bool,
     packets: u32,
     /// Set at the departure.
@@ -60,6 +63,9 @@ impl Node {
     /// Leaves the cluster gracefully: delivers the replies in flight, broadcasts the leave, waits for it to propagate,
     /// and stops. Completes with [`Outcome::Spread`], which is `complete` only if a member has acknowledged the
     /// departure, or all peers are leaving or gone. The node stops even if the broadcast times out.
+    ///
+    /// The replies have twice [`stream_timeout`](crate::Config::stream_timeout). If one is still in flight then, the
+    /// node departs, and the leave is not `complete`.
     ///
     /// # Errors
     /// Fails if the node is already leaving or has left.
@@ -88,6 +94,7 @@ impl Node {
             id,
             departs_at: self.cx.now + self.head_start().min(timeout / 2),
             deadline: self.cx.now + timeout,
+            replies_due: None,
             complete: true,
             packets: 0,
             farewell: None,
@@ -114,7 +121,7 @@ impl Node {
         let Some(leave) = &mut self.leave else {
             return;
         };
-        leave.complete &= sent.complete;
+        leave.complete &= sent.complete || !self.members.has_live_peer(&self.cx);
         leave.packets = sent.packets;
         match sent.subject {
             Subject::Intent(_) if self.cx.now < leave.departs_at => {
@@ -128,15 +135,34 @@ impl Node {
         }
     }
 
+    /// Ends the wait for gossip if the last peer has left too. Nothing more would be sent until the deadline.
+    pub(super) fn on_member_left(&mut self) {
+        if let Some(leave) = &self.leave
+            && !self.members.has_live_peer(&self.cx)
+        {
+            self.gossip.time_out(leave.id, &mut self.cx);
+        }
+    }
+
     /// Handles [`Timer::Depart`]: waits for the replies, departs, or pings more members.
     pub(super) fn advance_departure(&mut self) {
         self.direct.is_departing = true;
-        if self.leave.as_ref().is_some_and(|it| it.farewell.is_some()) {
-            self.send_farewells();
-        } else if self.direct.is_replying() {
-            let again = self.cx.now + self.cx.params.probe_timeout / 10;
-            self.cx.timers.set(Timer::Depart, again);
+        let Some(leave) = &mut self.leave else {
+            return;
+        };
+        if leave.farewell.is_some() {
+            return self.send_farewells();
+        }
+        let cx = &mut self.cx;
+        // A stream has the timeout once to connect, and once more for its transfer.
+        let patience = 2 * cx.params.stream_timeout;
+        let replies_due = *leave.replies_due.get_or_insert(cx.now + patience);
+        let is_replying = self.direct.is_replying();
+        if is_replying && cx.now < replies_due {
+            let again = cx.now + cx.params.probe_timeout / 10;
+            cx.timers.set(Timer::Depart, again);
         } else {
+            leave.complete &= !is_replying;
             self.depart();
         }
     }

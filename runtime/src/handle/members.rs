@@ -111,7 +111,8 @@ impl Handle {
     ///
     /// Delivers the [replies](Self::reply) in flight, broadcasts the leave, waits for it to propagate, and stops the
     /// node. Its sockets are closed when this returns. Requests that have no reply when the node announces its
-    /// departure fail, so answer them first.
+    /// departure fail, so answer them first. It waits for the replies for at most twice
+    /// [`stream_timeout`](serf_core::Config::stream_timeout).
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
@@ -189,7 +190,7 @@ impl Handle {
 pub struct Left {
     /// Whether the leave was fully transmitted within
     /// [`broadcast_timeout`](serf_core::Config::broadcast_timeout), and a member that stays has acknowledged it. No
-    /// ack is needed if all peers are leaving or gone.
+    /// ack is needed if all peers are leaving or gone. It is `false` if the node has departed with a reply in flight.
     pub complete: bool,
     /// The number of packets that carried the leave.
     pub packets: u32,

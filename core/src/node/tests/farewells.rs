@@ -52,3 +52,45 @@ fn a_departure_waits_for_a_slow_reply_and_takes_no_request_meanwhile() {
     assert_eq!(cluster.take_replies(), [Ok(1)]);
     assert!(cluster.nodes[1].is_stopped());
 }
+
+#[test]
+fn members_that_leave_together_are_all_complete_without_a_timeout() {
+    for (size, leavers) in [(2, 2), (3, 2), (3, 3), (8, 8)] {
+        for millis in [0, 1, 2, 5, 10, 20, 50, 100, 200, 500] {
+            let mut cluster = Cluster::joined(size, Config::lan());
+            for n in 0..leavers {
+                cluster.nodes[n].leave(cluster.now).unwrap();
+                cluster.run(Duration::from_millis(millis));
+            }
+            cluster.run(3 * SECOND);
+            let mut completions = cluster.completions();
+            completions.sort_unstable();
+            let expected: Vec<_> = (0..leavers).map(|n| (n, true)).collect();
+            assert_eq!(completions, expected, "of {size}, {millis} ms apart");
+        }
+    }
+}
+
+#[test]
+fn a_leave_gives_up_a_reply_whose_stream_has_stalled() {
+    let config = Config::lan();
+    let mut cluster = Cluster::joined(3, config.clone());
+    cluster.request(0, 1, b"a", Duration::MAX);
+    cluster.run(SECOND / 10);
+    let (_, request) = cluster.take_requests().remove(0);
+    let (server, reply) = (&mut cluster.nodes[1], alloc::vec![7; 1 << 20]);
+    server.reply(&request, Some(&reply), cluster.now).unwrap();
+    // The stream connects and then loses its data. A transfer of this size has over four minutes.
+    while cluster.peers.is_empty() {
+        cluster.run(SECOND / 10_000);
+    }
+    cluster.peers.clear();
+    cluster.sever(0..1, 1..2);
+    let began = cluster.now;
+    assert!(!cluster.leaves_completely(1));
+    let taken = cluster.now.since(began);
+    assert!(taken > 2 * config.stream_timeout, "{taken:?}");
+    assert!(taken < 3 * config.stream_timeout, "{taken:?}");
+    assert_eq!(cluster.status(2, 1), Some(Status::Left));
+    assert_eq!(cluster.take_replies(), [Err(StreamFailure::MemberGone)]);
+}
