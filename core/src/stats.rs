@@ -253,6 +253,8 @@ counters! {
     evicted_detours,
     /// Tunnels that were closed to make room for others.
     evicted_tunnels,
+    /// Packets and stream frames encrypted. All members together may encrypt at most 2^32 with one key.
+    encryptions,
 }
 
 /// Statistics of one broadcast queue.

@@ -398,7 +398,7 @@ impl Packer<'_> {
             return None;
         }
         if seals {
-            self.transport.envelope.seal_packet(buf, start, to);
+            self.transport.envelope.seal_packet(buf, start, to, self.cx);
         }
         if self.divert(to, &buf[begin..]) {
             buf.truncate(begin);

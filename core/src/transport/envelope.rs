@@ -176,8 +176,9 @@ impl Envelope {
     }
 
     /// Encrypts the packet that begins at `start`, if there are keys.
-    pub(crate) fn seal_packet(&mut self, buf: &mut Vec<u8>, start: usize, to: Dest) {
+    pub(crate) fn seal_packet(&mut self, buf: &mut Vec<u8>, start: usize, to: Dest, cx: &mut Cx) {
         if let Some(Ring { sealer, .. }) = self.ring.as_deref() {
+            cx.counters.encryptions += 1;
             let mut seal =
                 Seal::new(sealer.nonce(self.nonces.nonce(), &self.label, false, &buf[start..]));
             seal.key = to
@@ -190,8 +191,9 @@ impl Envelope {
     }
 
     /// Encrypts the frame that begins at `start` with the key at this index, if there are keys.
-    pub(crate) fn seal_frame(&mut self, buf: &mut Vec<u8>, start: usize, key: u8) {
+    pub(crate) fn seal_frame(&mut self, buf: &mut Vec<u8>, start: usize, key: u8, cx: &mut Cx) {
         if let Some(Ring { sealer, .. }) = self.ring.as_deref() {
+            cx.counters.encryptions += 1;
             let mut seal =
                 Seal::new(sealer.nonce(self.nonces.nonce(), &self.label, true, &buf[start..]));
             seal.key = key.into();
@@ -296,10 +298,10 @@ impl Envelope {
         start: usize,
         key: u8,
         dialled: bool,
-        cx: &Cx,
+        cx: &mut Cx,
     ) {
         if cx.params.verify_outgoing {
-            self.seal_frame(buf, start, key);
+            self.seal_frame(buf, start, key, cx);
         }
         if dialled && self.label.header_len() > 0 {
             let frame = buf.split_off(start);

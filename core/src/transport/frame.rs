@@ -63,7 +63,7 @@ impl Transport {
             Wire::Memberlist => memberlist::write_stream_message(buf, &refusal, None),
         };
         if sealed {
-            self.envelope.seal_frame(buf, start, 0);
+            self.envelope.seal_frame(buf, start, 0, cx);
         }
         cx.counters.stream_bytes_sent += (buf.len() - start) as u64;
     }

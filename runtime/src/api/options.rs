@@ -53,7 +53,8 @@ pub struct Options {
     /// [`keyring_file`](Self::keyring_file).
     ///
     /// A cluster may encrypt at most 2^32 messages with one key, because the nonces are random. At 10,000 requests per
-    /// second that takes two and a half days. The node does not enforce it, so rotate the key in time.
+    /// second that takes two and a half days. The node does not enforce it, so add up the members'
+    /// [`encryptions`](serf_core::Counters::encryptions), and rotate the key in time.
     pub keyring: Option<Keyring>,
     /// The keyring file. It is read at startup unless a keyring is given, and rewritten whenever
     /// the keys change. Defaults to none.
@@ -142,7 +143,7 @@ impl Options {
         self
     }
 
-    /// Sets [`Options::keyring`].
+    /// Sets [`Options::keyring`], which has a limit on the use of one key.
     #[must_use]
     pub fn keyring(mut self, keys: Keyring) -> Self {
         self.keyring = Some(keys);

@@ -563,3 +563,16 @@ fn an_operation_of_a_lone_node_does_not_reach_its_later_peers() {
     cluster.run(10 * SECOND);
     assert_eq!(cluster.nodes[1].keyring().unwrap().keys().len(), 1);
 }
+
+#[test]
+fn each_encrypted_datagram_and_stream_frame_is_counted() {
+    let mut encrypted = cluster(&[1, 1]);
+    encrypted.send_to(0, 1, &vec![7; 100_000]);
+    encrypted.run(SECOND);
+    for node in &encrypted.nodes {
+        // Each has written one frame for the join, and one for the message or its ack.
+        let counters = node.counters();
+        assert_eq!(counters.encryptions, counters.datagrams_sent + 2);
+    }
+    assert_eq!(cluster(&[0, 0]).nodes[0].counters().encryptions, 0);
+}
