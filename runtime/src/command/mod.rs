@@ -141,6 +141,8 @@ pub(crate) struct Message {
     pub(crate) member: String,
     pub(crate) payload: Vec<u8>,
     pub(crate) timeout: Option<Duration>,
+    /// When the timeout began on the node's clock, if the caller has a timer of its own.
+    pub(crate) since: Option<Instant>,
 }
 
 /// The addresses that a node may join. One that has selected a loopback address to advertise is

@@ -22,6 +22,8 @@ struct Waiting {
 /// Up to this many cancelled calls stay in the queues.
 const MIN_SWEEP: u64 = 64;
 
+const TIMED_OUT: Outcome = Outcome::Replied(Err(StreamFailure::TimedOut));
+
 #[derive(Debug, Default)]
 pub(crate) struct DirectCalls {
     /// The receiver and the caller of each message in flight. The node bounds their number.
@@ -48,12 +50,20 @@ impl DirectCalls {
             member,
             payload,
             timeout,
+            since,
         } = message;
+        let has_own_timer = since.is_some();
+        let since = since.map_or(now, |since| since.min(now));
+        let deadline = timeout.map_or(Instant::FAR_FUTURE, |timeout| since + timeout);
+        // The caller's timer has run while the node's thread was busy.
+        if has_own_timer && deadline <= now {
+            return caller.send(Ok(TIMED_OUT));
+        }
         self.arrivals += 1;
         let mut message = Entry {
             arrival: self.arrivals,
-            since: now,
-            deadline: timeout.map_or(Instant::FAR_FUTURE, |timeout| now + timeout),
+            since,
+            deadline,
             item: Waiting {
                 payload,
                 is_request: timeout.is_some(),
@@ -176,8 +186,7 @@ impl DirectCalls {
     fn expire(&mut self, now: Instant) {
         for queue in self.waiting.values_mut() {
             while let Some(message) = queue.pop_expired(now) {
-                let outcome = Outcome::Replied(Err(StreamFailure::TimedOut));
-                message.item.caller.send(Ok(outcome));
+                message.item.caller.send(Ok(TIMED_OUT));
             }
         }
         self.waiting.retain(|_, queue| !queue.is_empty());

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_lite::future::{or, yield_now};
-use serf_core::{Outcome, Request, StreamFailure};
+use serf_core::{Instant, Outcome, Request, StreamFailure};
 
 use super::Handle;
 use crate::api::error::{CallError, RequestError, SendError};
@@ -108,7 +108,11 @@ impl Handle {
     /// ```
     #[must_use]
     pub fn time_left(&self, request: &Request) -> Duration {
-        request.deadline.since(self.shared.started + self.uptime())
+        request.deadline.since(self.node_time())
+    }
+
+    fn node_time(&self) -> Instant {
+        self.shared.started + self.uptime()
     }
 
     /// Replies to a request, without waiting for delivery. The requester takes the first reply, and
@@ -175,10 +179,12 @@ impl Handle {
     ) -> Result<Outcome, CallError> {
         let member = member.to_owned();
         let payload = payload.to_owned();
+        let since = timeout.and(self.home.as_ref()).map(|_| self.node_time());
         self.call(Call::Send(Message {
             member,
             payload,
             timeout,
+            since,
         }))
         .await
     }

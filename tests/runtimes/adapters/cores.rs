@@ -2,11 +2,12 @@
 
 use std::future::pending;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::pin::pin;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use futures_lite::future::{block_on, or};
+use futures_lite::future::{block_on, or, poll_once};
 use serf_runtime::{
     EndError, Event, EventFilter, Handle, RequestError, Stopped, StreamFailure, TimeoutError,
 };
@@ -68,6 +69,36 @@ fn a_core_works_while_the_thread_of_its_node_is_blocked<E: Executor>() {
     host.join().unwrap();
 }
 
+fn the_wait_for_a_blocked_node_counts_against_the_timeout_of_a_request<E: Executor>() {
+    let (sender, started) = mpsc::channel();
+    let (unblock, blocked) = mpsc::channel::<()>();
+    let host = thread::spawn(move || {
+        E::block_on(within(async {
+            let node = E::start(options("a")).await;
+            let mut requests = node.subscribe([EventFilter::Requests]);
+            sender.send(node.clone()).unwrap();
+            let _ = blocked.recv();
+            let Some(Ok(Event::Request(request))) = requests.next().await else {
+                panic!("only requests are selected");
+            };
+            assert_eq!(*request.payload, *b"patient");
+            assert!(request.timeout <= PATIENCE - PAUSE);
+            assert_eq!(node.stats().await.unwrap().counters.messages_sent, 1);
+        }));
+    });
+    let node = started.recv().unwrap();
+    E::block_on(within(async {
+        let node = E::attach(&node);
+        let unanswered = RequestError::Unanswered(StreamFailure::TimedOut);
+        assert_eq!(node.request("a", b"hasty", PAUSE).await, Err(unanswered));
+        let mut call = pin!(node.request("a", b"patient", PATIENCE));
+        assert_eq!(poll_once(call.as_mut()).await, None);
+        thread::sleep(2 * PAUSE);
+        drop(unblock);
+        host.join().unwrap();
+    }));
+}
+
 fn every_handle_reports_the_end_of_the_executor<E: Executor>() {
     let (sender, started) = mpsc::channel::<Handle>();
     let (attached, is_attached) = async_channel::bounded(1);
@@ -115,6 +146,7 @@ macro_rules! on {
         mod $module {
             on!(@each $executor, $needs:
                 a_core_works_while_the_thread_of_its_node_is_blocked
+                the_wait_for_a_blocked_node_counts_against_the_timeout_of_a_request
                 every_handle_reports_the_end_of_the_executor
                 a_handle_outlives_the_executor_that_it_was_attached_to
             );
