@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_lite::future::zip;
-use serf_runtime::{Event, EventFilter, Events, Handle, Request, View};
+use serf_runtime::{Event, EventFilter, Events, Handle, JoinOptions, Request, View};
 use tracing::{info, warn};
 
 use crate::Result;
@@ -76,7 +76,8 @@ impl Scheduler {
             bug,
         };
         node.spawn(scheduler.clone().serve(requests));
-        node.join_retrying(seeds, Duration::from_secs(1)).await?;
+        let retrying = JoinOptions::new().retry(Duration::from_secs(1));
+        node.join_with(seeds, retrying).await?;
         Ok(scheduler)
     }
 

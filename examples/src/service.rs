@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_channel::Receiver;
-use serf_runtime::{Answer, Event, EventFilter, Handle, QueryParams};
+use serf_runtime::{Answer, Event, EventFilter, Handle, JoinOptions, QueryParams};
 
 use crate::Result;
 
@@ -42,7 +42,8 @@ pub async fn serve(
     ]);
     let mut view = node.view().await?;
     // All instances can start at once, in any order.
-    node.join_retrying(seeds, Duration::from_secs(1)).await?;
+    let retrying = JoinOptions::new().retry(Duration::from_secs(1));
+    node.join_with(seeds, retrying).await?;
     let mut cache = BTreeSet::new();
     loop {
         tokio::select! {

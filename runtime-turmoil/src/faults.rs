@@ -18,13 +18,14 @@ const STEP: Duration = Duration::from_secs(1);
 /// down at once.
 ///
 /// ```
-/// use serf_turmoil::{RandomFaults, Options};
+/// use serf_turmoil::{JoinOptions, Options, RandomFaults};
 ///
 /// let (mut sim, hosts) = (serf_turmoil::builder(7).build(), ["a", "b", "c"]);
 /// for name in hosts {
 ///     sim.host(name, move || async move {
 ///         let node = serf_turmoil::bind(Options::new(name)).await?;
-///         node.join_retrying(&hosts, std::time::Duration::from_secs(1)).await?;
+///         let retrying = JoinOptions::new().retry(std::time::Duration::from_secs(1));
+///         node.join_with(&hosts, retrying).await?;
 ///         Ok(node.ended().await?)
 ///     });
 /// }

@@ -160,8 +160,8 @@ impl Handle {
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
-    /// use serf_runtime::Event;
-    /// let mut events = node.events();
+    /// use serf_runtime::{Event, EventFilter};
+    /// let mut events = node.subscribe([EventFilter::Queries]);
     /// while let Some(event) = events.next().await {
     ///     if let Event::Query(query) = event? {
     ///         node.respond(query.key, b"0.42").await?;

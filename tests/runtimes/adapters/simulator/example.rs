@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use serf_sim_runtime::{Event, EventFilter, Handle, Result, View};
+use serf_sim_runtime::{Event, EventFilter, Handle, JoinOptions, Result, View};
 use serf_sim_runtime::{Simulation, Sweep, SweepError, all_faults};
 
 /// The service: each instance calls the owner of a random key once a second.
@@ -23,7 +23,8 @@ impl Service {
             }
         });
         let seeds = ["node-0", "node-1", "node-2"];
-        node.join_retrying(&seeds, Duration::from_secs(1)).await?;
+        let retrying = JoinOptions::new().retry(Duration::from_secs(1));
+        node.join_with(&seeds, retrying).await?;
         let view = node.view().await?;
         let replies = Cell::new(0);
         Ok(Self {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use serf_turmoil::{Options, RandomFaults, SeedError, sweep};
+use serf_turmoil::{JoinOptions, Options, RandomFaults, SeedError, sweep};
 
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 
@@ -23,7 +23,8 @@ fn all_instances_agree_on_the_owners_after_any_faults() -> Result<(), SeedError>
                     let node = serf_turmoil::bind(Options::new(name)).await?;
                     let view = node.view().await?;
                     views.borrow_mut().insert(name, view);
-                    node.join_retrying(&HOSTS, Duration::from_secs(1)).await?;
+                    let retrying = JoinOptions::new().retry(Duration::from_secs(1));
+                    node.join_with(&HOSTS, retrying).await?;
                     Ok(node.ended().await?)
                 }
             });
