@@ -13,6 +13,7 @@
 //! ```text
 //! cargo run -p serf-examples --bin chat-tokio -- anna 127.0.0.1:7946
 //! cargo run -p serf-examples --bin chat-smol -- ben 127.0.0.2:7946 127.0.0.1:7946
+//! cargo run -p serf-examples --features glommio --bin chat-glommio -- cem 127.0.0.3:7946 127.0.0.1:7946
 //! ```
 
 #![forbid(unsafe_code)]

@@ -1,7 +1,7 @@
 //! Measures the requests that one node answers with handlers on one executor and on two.
 //!
 //! ```text
-//! cargo bench -p serf-tests --bench cores
+//! cargo bench -p serf-tests --features glommio --bench cores
 //! ```
 //!
 //! A handler takes 1 ms of CPU time, and the node shares the first executor with one. The client has a thread of its

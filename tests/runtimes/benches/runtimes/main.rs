@@ -2,10 +2,10 @@
 //! measures what batched system calls would save.
 //!
 //! ```text
-//! cargo bench -p serf-tests --bench runtimes                # all
-//! cargo bench -p serf-tests --bench runtimes -- smol        # of one runtime
-//! cargo bench -p serf-tests --bench runtimes -- batches
-//! cargo bench -p serf-tests --bench runtimes -- burst
+//! cargo bench -p serf-tests --features glommio --bench runtimes                # all
+//! cargo bench -p serf-tests --features glommio --bench runtimes -- smol        # of one runtime
+//! cargo bench -p serf-tests --features glommio --bench runtimes -- batches
+//! cargo bench -p serf-tests --features glommio --bench runtimes -- burst
 //! ```
 //!
 //! Each part runs in its own process, and each runtime on one thread. CPU times are valid on a busy
