@@ -26,7 +26,7 @@ pub(crate) enum Purpose {
 }
 
 /// A generator for one purpose.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(from = "Position", into = "Position")]
 pub(crate) struct Rng(ChaCha8Rng);
 
@@ -43,8 +43,14 @@ impl From<Position> for Rng {
 }
 
 impl From<Rng> for Position {
-    fn from(Rng(rng): Rng) -> Self {
-        (rng.get_seed(), rng.get_stream(), rng.get_word_pos())
+    fn from(rng: Rng) -> Self {
+        rng.position()
+    }
+}
+
+impl Clone for Rng {
+    fn clone(&self) -> Self {
+        self.position().into()
     }
 }
 
@@ -53,6 +59,11 @@ impl Rng {
         let mut rng = ChaCha8Rng::from_seed(seed);
         rng.set_stream(purpose as u64);
         Self(rng)
+    }
+
+    fn position(&self) -> Position {
+        let Self(rng) = self;
+        (rng.get_seed(), rng.get_stream(), rng.get_word_pos())
     }
 
     pub(crate) fn next_u64(&mut self) -> u64 {
@@ -90,6 +101,21 @@ mod tests {
         };
         assert_eq!(draw(Purpose::Probe), draw(Purpose::Probe));
         assert_ne!(draw(Purpose::Probe), draw(Purpose::Gossip));
+    }
+
+    #[test]
+    fn a_seed_draws_the_numbers_of_earlier_releases_also_through_clones() {
+        for clones in [false, true] {
+            let mut rng = Rng::new([7; 32], Purpose::Probe);
+            // A round takes seven words, so it begins at every position of the generator's buffer.
+            for _ in 0..100 {
+                if clones {
+                    rng = rng.clone();
+                }
+                let _ = (rng.next_u64(), rng.nonce(), rng.next_u32(), rng.next_u32());
+            }
+            assert_eq!(rng.next_u64(), 0x01ea_762d_68d0_b743);
+        }
     }
 
     #[test]

@@ -34,7 +34,7 @@ const STEP: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct RandomFaults {
-    rng: ChaCha8Rng,
+    seed: u64,
     hosts: Vec<String>,
     duration: Duration,
     settle: Duration,
@@ -47,7 +47,7 @@ impl RandomFaults {
     /// Prepares 60 s of all kinds of faults among `hosts`, and 60 s to settle. Other hosts are unaffected.
     pub fn new(seed: u64, hosts: impl IntoIterator<Item: Into<String>>) -> Self {
         Self {
-            rng: ChaCha8Rng::seed_from_u64(seed),
+            seed,
             hosts: hosts.into_iter().map(Into::into).collect(),
             duration: Duration::from_secs(60),
             settle: Duration::from_secs(60),
@@ -107,22 +107,24 @@ impl RandomFaults {
     /// # Errors
     /// Also fails if `step` does.
     pub fn run_with<'a>(
-        mut self,
+        self,
         sim: &mut Sim<'a>,
         mut step: impl FnMut(&mut Sim<'a>) -> turmoil::Result,
     ) -> turmoil::Result {
-        let hosts = self.hosts.clone();
+        let hosts = self.hosts;
+        let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
+        let mut below = |bound: usize| rng.next_u32() as usize % bound;
         let end = sim.elapsed() + self.duration;
         let mut side = Vec::new();
         let mut down = Vec::new();
         while sim.elapsed() < end && !hosts.is_empty() {
-            let host = hosts[self.below(hosts.len())].as_str();
+            let host = hosts[below(hosts.len())].as_str();
             // On average, a partition lasts 10 s and a crash at least 8 s.
-            match self.below(40) {
+            match below(40) {
                 0..2 if self.partitions => {
                     side = hosts
                         .iter()
-                        .filter(|it| *it == host || self.below(3) == 0)
+                        .filter(|it| *it == host || below(3) == 0)
                         .collect();
                     partition(sim, &hosts, &side);
                 }
@@ -131,7 +133,7 @@ impl RandomFaults {
                     partition(sim, &hosts, &side);
                 }
                 4..8 if self.max_loss > 0.0 => {
-                    let rate = self.max_loss * [0.0, 0.0, 0.25, 1.0][self.below(4)];
+                    let rate = self.max_loss * [0.0, 0.0, 0.25, 1.0][below(4)];
                     set_loss(sim, &hosts, rate);
                 }
                 8..11 if self.crashes && !down.contains(&host) => {
@@ -140,7 +142,7 @@ impl RandomFaults {
                     down.push(host);
                 }
                 11..13 if self.crashes && !down.contains(&host) => restart(sim, host),
-                13..18 if !down.is_empty() => restart(sim, down.remove(self.below(down.len()))),
+                13..18 if !down.is_empty() => restart(sim, down.remove(below(down.len()))),
                 _ => {}
             }
             run_for(sim, STEP)?;
@@ -152,10 +154,6 @@ impl RandomFaults {
             restart(sim, host);
         }
         run_for(sim, self.settle)
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        self.rng.next_u32() as usize % bound
     }
 }
 

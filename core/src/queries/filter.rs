@@ -4,9 +4,7 @@
 
 use alloc::vec::Vec;
 
-use regex::Regex;
-
-use super::pattern;
+use super::pattern::{self, Regex};
 use crate::member::{Name, Profile};
 use crate::query::QueryParams;
 use crate::tags::{self, Tags};

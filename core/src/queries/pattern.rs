@@ -5,11 +5,15 @@
 //! classes have set operators.
 //!
 //! Patterns come from peers, so their length and compiled size are limited. Matching time is
-//! bounded by the compiled size times the length of the text.
+//! bounded by the compiled size times the length of the text. Tags are short, so the simplest of
+//! that crate's engines is used directly, which is quicker to build.
 
 use alloc::string::String;
+use core::cell::RefCell;
 
-use regex::{Regex, RegexBuilder};
+use regex_automata::nfa::thompson::pikevm::{Cache, PikeVM};
+use regex_automata::nfa::thompson::{self, WhichCaptures};
+use regex_automata::util::syntax;
 
 /// The maximum length of an expression, in bytes.
 pub(crate) const MAX_LEN: usize = 512;
@@ -18,23 +22,38 @@ pub(crate) const MAX_LEN: usize = 512;
 /// holds about 100 of the largest character classes.
 const MAX_COMPILED: usize = 1 << 21;
 
-/// The limit of the matcher's cache, in bytes.
-const MAX_CACHE: usize = 1 << 17;
-
 /// How deep groups and classes may be nested.
 const MAX_NESTING: u32 = 32;
+
+/// A compiled expression, and the memory of its searches.
+pub(crate) struct Regex {
+    engine: PikeVM,
+    cache: RefCell<Cache>,
+}
+
+impl Regex {
+    /// Returns `true` if the expression matches anywhere in the text.
+    pub(crate) fn is_match(&self, text: &str) -> bool {
+        self.engine.is_match(&mut self.cache.borrow_mut(), text)
+    }
+}
 
 /// Compiles one of a query's `filters` expressions. Returns `None` if it is invalid or too large.
 pub(crate) fn compile(pattern: &str, filters: usize) -> Option<Regex> {
     if pattern.len() > MAX_LEN {
         return None;
     }
-    RegexBuilder::new(&rewrite(pattern))
-        .size_limit(MAX_COMPILED / filters.max(1))
-        .dfa_size_limit(MAX_CACHE)
-        .nest_limit(MAX_NESTING)
-        .build()
-        .ok()
+    // With captures, a search would need memory for each group in each state.
+    let compiler = thompson::Config::new()
+        .which_captures(WhichCaptures::Implicit)
+        .nfa_size_limit(Some(MAX_COMPILED / filters.max(1)));
+    let engine = PikeVM::builder()
+        .syntax(syntax::Config::new().nest_limit(MAX_NESTING))
+        .thompson(compiler)
+        .build(&rewrite(pattern))
+        .ok()?;
+    let cache = RefCell::new(engine.create_cache());
+    Some(Regex { engine, cache })
 }
 
 /// Translates an RE2 pattern for the `regex` crate. An invalid pattern stays invalid.
@@ -63,7 +82,7 @@ pub fn rewrite(pattern: &str) -> String {
 fn rewrite_escape<'p>(escape: &'p str, out: &mut String) -> &'p str {
     if let Some(quoted) = escape.strip_prefix(r"\Q") {
         let (literal, rest) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
-        out.push_str(&regex::escape(literal));
+        out.push_str(&regex_syntax::escape(literal));
         return rest;
     }
     for (boundary, ascii) in [(r"\b", r"(?-u:\b)"), (r"\B", r"(?-u:\B)")] {
@@ -278,7 +297,7 @@ mod tests {
 
         #[test]
         fn escaped_and_quoted_texts_match_themselves(text in r"([^E]|[^\\E]E){0,40}") {
-            let escaped = alloc::format!("^{}$", regex::escape(&text));
+            let escaped = alloc::format!("^{}$", regex_syntax::escape(&text));
             prop_assert_eq!(matches(&escaped, &text), Some(true));
             let quoted = alloc::format!(r"^\Q{text}\E$");
             prop_assert_eq!(matches(&quoted, &text), Some(true));

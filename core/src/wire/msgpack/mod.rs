@@ -9,6 +9,7 @@
 //! Decoding borrows from the input and never allocates. It does not recurse, so nesting needs no
 //! limit.
 
+mod marker;
 mod read;
 mod write;
 

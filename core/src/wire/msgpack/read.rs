@@ -1,7 +1,8 @@
 //! A decoder that accepts every encoding that any release accepts.
 
-use rmp::Marker;
 use serde::{Deserialize, Serialize};
+
+use super::marker::Marker;
 
 /// The reason why a value cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use rmp::Marker;
+use super::marker::Marker;
 
 /// Where an encoder writes: a buffer, or a count of the bytes.
 pub(crate) trait Sink {
