@@ -171,7 +171,7 @@ def main() -> int:
 
     results = []
     for name in options.sections or known:
-        if options.tiny and "cargo " in known[name]:
+        if options.tiny and re.search(r"cargo |adoption/cost\.py", known[name]):
             print(f"{name}: skipped, because it compiles a benchmark")
         else:
             results.append(measure(name, known[name], options))
