@@ -255,6 +255,8 @@ counters! {
     evicted_tunnels,
     /// Acks that took longer than the probe timeout.
     late_acks,
+    /// Packets and stream frames encrypted. All members together may encrypt at most 2^32 with one key.
+    encryptions,
 }
 
 /// Statistics of one broadcast queue.
