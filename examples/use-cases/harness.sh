@@ -109,12 +109,13 @@ eventually() {
     done
 }
 
-# same WHAT EXPECTED ACTUAL
+# same WHAT EXPECTED ACTUAL - fails with the first lines that differ.
 same() {
-    [ "$2" = "$3" ] || fail "$1: expected
-$2
-but found
-$3"
+    [ "$2" != "$3" ] || return 0
+    printf '%s\n' "$2" >"$scratch/expected"
+    fail "$1: expected (<) but found (>)
+$(printf '%s\n' "$3" | diff "$scratch/expected" - | grep '^[<>]' | awk 'seen[$1]++ < 8 { print }
+    END { if (NR > 16) printf "(%d lines were expected, and %d found instead)\n", seen["<"], seen[">"] }')"
 }
 
 # on NUMBER COMMAND... - runs it, in which `serf` talks to that agent.
