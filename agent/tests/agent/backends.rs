@@ -2,12 +2,16 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::time::Duration;
 
 use serde_json::json;
+use simple_dns::{Packet, RCODE};
+use socket2::{Domain, Socket, Type};
 
 use crate::containers::start;
-use crate::support::{Agent, Scratch, Which, eventually, stdout};
+use crate::names::{over_udp, query, read};
+use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, stdout};
 
 #[test]
 fn a_balancer_dials_only_what_it_uses_and_never_lists_a_backend_that_it_cannot_reach() {
@@ -58,4 +62,47 @@ fn a_balancer_dials_only_what_it_uses_and_never_lists_a_backend_that_it_cannot_r
         listener.set_nonblocking(true).unwrap();
         assert_eq!(listener.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
     }
+}
+
+#[test]
+fn a_first_lookup_waits_for_a_silent_backend_and_delays_no_other_name() {
+    let near = start("near", &["-tag=svc:web=8080"]);
+    let join = format!("-join={}", near.ip);
+    let far = start("far", &["-tag=svc:web=8080", &join]);
+    let _web = TcpListener::bind((near.ip, 8080)).unwrap();
+    // A listener whose queue is full does not answer.
+    let addr = SocketAddr::from((far.ip, 8080));
+    let silent = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+    silent.bind(&addr.into()).unwrap();
+    silent.listen(0).unwrap();
+    let _queued = TcpStream::connect(addr).unwrap();
+
+    let server = format!("{}:8600", fresh_ip());
+    let dns = format!("-set=dns_addr={server}");
+    let lb = start("lb", &[&join, "-set=verify_backends=true", &dns]);
+    let expect_one = |name| {
+        eventually(name, || match read(&over_udp(&server, &query(name))) {
+            (RCODE::NoError, 1) => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
+    };
+    expect_one("far.node.serf");
+
+    let names = ["web.service.serf", "near.node.serf"];
+    let client = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let patience = Duration::from_secs(60);
+    client.set_read_timeout(Some(patience)).unwrap();
+    lb.process.signal("STOP");
+    for name in names {
+        client.send_to(&query(name), &server).unwrap();
+    }
+    lb.process.signal("CONT");
+    for name in names.into_iter().rev() {
+        let mut answer = [0; 512];
+        let size = client.recv(&mut answer).unwrap();
+        let answer = Packet::parse(&answer[..size]).unwrap();
+        assert_eq!(answer.questions[0].qname.to_string(), name);
+        assert!(!answer.answers.is_empty(), "{answer:?}");
+    }
+    expect_one("web.service.serf");
 }

@@ -9,7 +9,7 @@ use serde_json::json;
 use simple_dns::{CLASS, Name, Packet, Question, RCODE, TYPE};
 
 /// A query for the addresses of a name.
-fn query(name: &str) -> Vec<u8> {
+pub(crate) fn query(name: &str) -> Vec<u8> {
     let mut packet = Packet::new_query(7);
     let name = Name::new(name).unwrap();
     let question = Question::new(name, TYPE::A.into(), CLASS::IN.into(), false);
@@ -17,7 +17,7 @@ fn query(name: &str) -> Vec<u8> {
     packet.build_bytes_vec().unwrap()
 }
 
-fn over_udp(server: &str, query: &[u8]) -> Vec<u8> {
+pub(crate) fn over_udp(server: &str, query: &[u8]) -> Vec<u8> {
     eventually("an answer over UDP", || {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket
@@ -44,7 +44,7 @@ fn over_tcp(stream: &mut TcpStream, query: &[u8]) -> Vec<u8> {
 }
 
 /// The code, and how many answers there are.
-fn read(answer: &[u8]) -> (RCODE, usize) {
+pub(crate) fn read(answer: &[u8]) -> (RCODE, usize) {
     let answer = Packet::parse(answer).unwrap();
     (answer.rcode(), answer.answers.len())
 }

@@ -36,7 +36,7 @@ pub(crate) use instance::{
     Instance, RECORD_PREFIX, State, is_hostname, is_id, is_name, take_instances,
 };
 pub(crate) use snapshot::{AllStates, Directory, Endpoint, Host, Snapshot, Trust};
-pub(crate) use usage::{Held, Usage};
+pub(crate) use usage::{Held, Usage, verified};
 
 /// Starts the cluster keys that describe roll-outs.
 pub(crate) const ROLLOUT_PREFIX: &str = "serf/rollout/";

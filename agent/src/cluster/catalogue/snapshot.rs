@@ -50,6 +50,11 @@ impl Snapshot {
             .any(|name| unverified.contains(name.as_ref()))
     }
 
+    /// Returns whether a lookup of these services should wait for `verify_backends`.
+    pub(crate) fn is_verifying(&self, services: &[String]) -> bool {
+        self.trust != Trust::Alone && !self.has_verified(services)
+    }
+
     /// Returns whether this node has met a peer, and will soon know enough to be trusted.
     pub(crate) fn is_catching_up(&self) -> bool {
         let is_peer = |host: &Arc<Host>| host.status == Status::Alive && host.name != self.local;

@@ -41,7 +41,7 @@ const UNLISTED_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 const DIAL_INTERVAL: Duration = Duration::from_secs(2);
 /// Long enough for one lost SYN.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_CONCURRENT_DIALS: usize = 128;
 
 /// The time between the starts of two rounds of `verify_backends`.
@@ -228,7 +228,9 @@ impl Builder {
         let (mut hosts, trust) = self.doubt.observe(&announced, score, now);
         if self.policy.verifies_backends {
             let used = inbox.lock().uses.current(now);
-            let (unreachable, verdicts) = self.verification.apply(&mut hosts, used);
+            let (unreachable, verdicts) =
+                self.verification
+                    .apply(&mut hosts, used, trust != Trust::Alone);
             self.snapshot.unreachable = Arc::new(unreachable);
             self.snapshot.verdicts = Arc::new(verdicts);
         }

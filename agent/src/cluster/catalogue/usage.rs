@@ -10,13 +10,13 @@ use tokio::time::timeout;
 use super::Snapshots;
 use super::inbox::Inbox;
 use super::snapshot::Snapshot;
+use super::update::DIAL_TIMEOUT;
 
 /// How long a lookup makes a service count as used, after its answer has expired.
 const LEASE: Duration = Duration::from_secs(300);
 
-/// How long the first lookup of a service waits for its verification. After that, it gets the instances that
-/// have accepted so far.
-const LOOKUP_WAIT: Duration = Duration::from_millis(250);
+/// How long a lookup waits for the verification of a service: longer than a connection to a silent instance takes.
+const LOOKUP_WAIT: Duration = DIAL_TIMEOUT.saturating_add(Duration::from_secs(1));
 
 /// The services that a template reads. They count as used until this is dropped.
 pub(crate) type Held = Arc<BTreeSet<String>>;
@@ -70,14 +70,8 @@ impl Usage {
         held
     }
 
-    /// Records a client's lookup of services in the catalogue, whose answer it keeps for `ttl`. Returns the
-    /// snapshot to answer from.
-    pub(crate) async fn look_up(
-        &self,
-        names: &[&str],
-        ttl: Duration,
-        snapshots: &Snapshots,
-    ) -> Arc<Snapshot> {
+    /// Records a client's lookup of services in the catalogue, whose answer it keeps for `ttl`.
+    pub(crate) fn look_up(&self, names: &[String], ttl: Duration) {
         if let Some(inbox) = &self.0 {
             let end = inbox.now() + ttl + LEASE;
             let new = names
@@ -85,13 +79,18 @@ impl Usage {
                 .filter(|name| inbox.lock().uses.lease(name, end));
             if new.count() > 0 {
                 inbox.refresh();
-                let mut snapshots = snapshots.clone();
-                let verified = snapshots.wait_for(|it| it.has_verified(names));
-                let _ = timeout(LOOKUP_WAIT, verified).await;
             }
         }
-        Arc::clone(&snapshots.borrow())
     }
+}
+
+/// Returns the snapshot that answers a [lookup](Usage::look_up). If the services are not verified in time, it also
+/// lists their untried instances.
+pub(crate) async fn verified(snapshots: &Snapshots, names: &[String]) -> Arc<Snapshot> {
+    let mut snapshots = snapshots.clone();
+    let verified = snapshots.wait_for(|it| !it.is_verifying(names));
+    let _ = timeout(LOOKUP_WAIT, verified).await;
+    Arc::clone(&snapshots.borrow())
 }
 
 #[cfg(test)]

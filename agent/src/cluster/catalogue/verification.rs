@@ -4,6 +4,9 @@
 //! An instance is listed once it has accepted a connection, so nothing has to be remembered across a drain or a
 //! restart. It is withheld only while another of its service accepts, so a service that uses UDP, or that this
 //! agent cannot reach at all, stays listed.
+//!
+//! When the use of a service begins, its clients may have all of its instances already. So the untried ones stay
+//! listed until each has had its first connection, and readers wait for that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -71,11 +74,12 @@ impl Verification {
     }
 
     /// Marks the instances of `used` services as down that are not known to accept. Returns the names of the
-    /// members with an unreachable one.
+    /// members with an unreachable one. No service is verified unless the hosts `are_complete`.
     pub(super) fn apply(
         &mut self,
         hosts: &mut [Arc<Host>],
         used: BTreeSet<String>,
+        are_complete: bool,
     ) -> (BTreeSet<String>, Verdicts) {
         let earlier = std::mem::take(&mut self.standings);
         let mut verdicts = Verdicts::default();
@@ -100,12 +104,16 @@ impl Verification {
                     Standing::Untried => {
                         verdicts.is_pending = true;
                         untried.insert(service);
-                        withheld.push((host_index, index, UNTRIED));
+                        if self.verified.contains(service) {
+                            withheld.push((host_index, index, UNTRIED));
+                        }
                     }
                 }
             }
         }
-        let is_verified = |name: &&String| self.verified.contains(*name) || !untried.contains(name);
+        let is_verified = |name: &&String| {
+            self.verified.contains(*name) || are_complete && !untried.contains(name)
+        };
         self.verified = used.iter().filter(is_verified).cloned().collect();
         let unverified = untried
             .into_iter()
@@ -145,7 +153,7 @@ mod tests {
 
     /// Returns the members whose `web` is listed, and whether that service is verified.
     fn listed(verification: &mut Verification, mut hosts: [Arc<Host>; 2]) -> (String, bool) {
-        let (_, verdicts) = verification.apply(&mut hosts, ["web".to_owned()].into());
+        let (_, verdicts) = verification.apply(&mut hosts, ["web".to_owned()].into(), true);
         let up = hosts.iter().filter(|it| it.instances[1].state == State::Up);
         let names = up.map(|host| host.name.as_str()).collect();
         (names, !verdicts.unverified.contains("web"))
@@ -195,6 +203,20 @@ mod tests {
         assert_eq!(listed(&mut verification, hosts("80")), only_a);
         dial(&mut verification, true, &[Accepted, Accepted]);
         assert_eq!(listed(&mut verification, hosts("80")).0, "ab");
+    }
+
+    #[test]
+    fn the_first_connections_of_a_service_withhold_no_instance_that_awaits_its_own() {
+        let mut verification = Verification::default();
+        // A client has asked while the agent was catching up, and knew no instance.
+        verification.apply(&mut [], ["web".to_owned()].into(), false);
+        listed(&mut verification, hosts("80"));
+        let targets = verification.take_targets(false);
+        for (addr, is_last) in targets.into_iter().zip([false, true]) {
+            verification.record(addr, Some(Accepted));
+            let expected = ("ab".to_owned(), is_last);
+            assert_eq!(listed(&mut verification, hosts("80")), expected);
+        }
     }
 
     #[test]

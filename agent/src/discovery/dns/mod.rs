@@ -23,16 +23,17 @@ use std::time::Duration;
 use serf_tokio::Handle;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cluster::catalogue::{Catalogue, Snapshot, Snapshots, Trust, Usage};
+use crate::cluster::catalogue::{Catalogue, Snapshot, Snapshots, Trust, Usage, verified};
 use crate::cluster::distance::{DISTANCE_LIFETIME, DistanceCache, Distances};
 use crate::monitoring::telemetry::DnsCounters;
 use crate::system::connection_limit::ConnectionLimit;
 use crate::system::worker;
 use answer::{Transport, answer};
 use message::Query;
+use udp::Route;
 use zone::Zone;
 pub(crate) use zone::is_domain;
 
@@ -47,6 +48,9 @@ const DISTANCE_WAIT: Duration = Duration::from_millis(20);
 
 /// The size limit of a query over UDP, in bytes.
 const MAX_UDP_QUERY: usize = 4096;
+
+/// How many queries over UDP may wait for `verify_backends`. Further ones are dropped, and their clients retry.
+const MAX_WAITING: usize = 1024;
 
 /// The pause after a socket error, such as a lack of file descriptors.
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
@@ -114,8 +118,40 @@ pub(crate) async fn start(
     Ok(())
 }
 
+/// Whether a query can be answered now.
+enum Lookup {
+    /// It can, from this snapshot.
+    Ready(Arc<Snapshot>),
+    /// It waits for `verify_backends` to try these services.
+    Verifying(Vec<String>),
+}
+
 impl Server {
-    async fn answer(self: &Arc<Self>, query: &[u8], transport: Transport) -> Option<Vec<u8>> {
+    /// Records the services that a query uses.
+    async fn look_up(&self, query: &[u8]) -> Lookup {
+        let snapshot = Arc::clone(&self.snapshots.borrow());
+        if self.usage.is_tracked() {
+            let mut cache = self.cache.lock().await;
+            let zone = self.zone(&mut cache, &snapshot);
+            let services = services_asked(query, zone).unwrap_or_default();
+            self.usage.look_up(&services, self.settings.ttl);
+            if snapshot.is_verifying(&services) {
+                return Lookup::Verifying(services);
+            }
+        }
+        Lookup::Ready(snapshot)
+    }
+
+    async fn answer(
+        self: &Arc<Self>,
+        query: &[u8],
+        lookup: Lookup,
+        transport: Transport,
+    ) -> Option<Vec<u8>> {
+        let snapshot = match lookup {
+            Lookup::Ready(snapshot) => snapshot,
+            Lookup::Verifying(services) => verified(&self.snapshots, &services).await,
+        };
         let mut cache = self.cache.lock().await;
         if cache
             .measured
@@ -123,15 +159,6 @@ impl Server {
         {
             let _ = timeout(DISTANCE_WAIT, tokio::spawn(Arc::clone(self).measure())).await;
             cache.measured = Some(Instant::now());
-        }
-        let mut snapshot = Arc::clone(&self.snapshots.borrow());
-        if self.usage.is_tracked() {
-            let services = services_asked(query, self.zone(&mut cache, &snapshot));
-            let names: Vec<_> = services.iter().flatten().map(String::as_str).collect();
-            snapshot = self
-                .usage
-                .look_up(&names, self.settings.ttl, &self.snapshots)
-                .await;
         }
         let zone = self.zone(&mut cache, &snapshot);
         let reply = answer(query, zone, snapshot.trust != Trust::Alone, transport)?;
@@ -161,21 +188,44 @@ impl Server {
     }
 
     async fn serve_udp(self: Arc<Self>, socket: UdpSocket) {
+        let socket = Arc::new(socket);
+        let waiting = Arc::new(Semaphore::new(MAX_WAITING));
         let mut buffer = vec![0; MAX_UDP_QUERY];
         loop {
             let Ok((size, route)) = udp::receive(&socket, &mut buffer).await else {
                 sleep(ERROR_PAUSE).await;
                 continue;
             };
-            let transport = if route.is_local() {
-                Transport::LocalUdp
-            } else {
-                Transport::Udp
-            };
-            if let Some(reply) = self.answer(&buffer[..size], transport).await {
-                // The client retries.
-                let _ = udp::send(&socket, &reply, route).await;
+            let query = &buffer[..size];
+            let lookup = self.look_up(query).await;
+            if let Lookup::Ready(_) = lookup {
+                self.reply(&socket, query, lookup, route).await;
+            } else if let Ok(permit) = Arc::clone(&waiting).try_acquire_owned() {
+                let (server, socket) = (Arc::clone(&self), Arc::clone(&socket));
+                let query = query.to_vec();
+                tokio::spawn(async move {
+                    server.reply(&socket, &query, lookup, route).await;
+                    drop(permit);
+                });
             }
+        }
+    }
+
+    async fn reply(
+        self: &Arc<Self>,
+        socket: &UdpSocket,
+        query: &[u8],
+        lookup: Lookup,
+        route: Route,
+    ) {
+        let transport = if route.is_local() {
+            Transport::LocalUdp
+        } else {
+            Transport::Udp
+        };
+        if let Some(reply) = self.answer(query, lookup, transport).await {
+            // The client retries.
+            let _ = udp::send(socket, &reply, route).await;
         }
     }
 
@@ -199,7 +249,8 @@ impl Server {
         stream.set_nodelay(true)?;
         loop {
             let query = self.unless_idle(read_message(&mut stream)).await?;
-            let Some(reply) = self.answer(&query, Transport::Tcp).await else {
+            let lookup = self.look_up(&query).await;
+            let Some(reply) = self.answer(&query, lookup, Transport::Tcp).await else {
                 return Ok(());
             };
             let size = u16::try_from(reply.len()).map_err(io::Error::other)?;

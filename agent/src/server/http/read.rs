@@ -16,7 +16,7 @@ use super::roster::{Entry, Roster, timestamp};
 use crate::agent::health::conditions;
 use crate::agent::operations::diagnosis::Observer;
 use crate::agent::publish::state::Wanted;
-use crate::cluster::catalogue::{Host, Snapshot, Trust, Usage};
+use crate::cluster::catalogue::{Host, Snapshot, Trust, Usage, verified};
 use crate::cluster::distance::DistanceCache;
 use crate::rpc::protocol::Happening;
 use crate::security::bans::Bans;
@@ -100,11 +100,11 @@ pub(super) async fn services(
     let mut view = trusted(roster).await?;
     // A client that names no service, and also wants unusable instances, only looks at the cluster.
     if !params.all("name").is_empty() || params.all("state") == ["up"] {
-        let names = view.directory.services.keys().map(String::as_str);
-        let names: Vec<_> = names.filter(|name| params.takes("name", name)).collect();
-        view = usage
-            .look_up(&names, Duration::ZERO, &roster.snapshots)
-            .await;
+        let names = view.directory.services.keys();
+        let names = names.filter(|name| params.takes("name", name));
+        let names: Vec<_> = names.cloned().collect();
+        usage.look_up(&names, Duration::ZERO);
+        view = verified(&roster.snapshots, &names).await;
     }
     let mut found: Vec<_> = instances(&view, &params, "name").map(|it| it.1).collect();
     found.retain(|it| params.takes("node", it.node) && params.takes("id", it.id));
