@@ -151,9 +151,7 @@ impl Agent {
 
     /// Switches to these tokens, which disconnects the clients of earlier ones, and logs new warnings.
     pub(crate) fn set_secrets(&self, secrets: &Secrets) {
-        let inherited = std::env::var("SERF_RPC_AUTH").unwrap_or_default();
-        self.handlers
-            .set_rpc_auth(secrets.tokens.for_handlers(&inherited));
+        self.handlers.set_rpc_auth(secrets.tokens.for_handlers());
         let before = self.secrets.send_replace(secrets.clone());
         for warning in &secrets.warnings {
             if !before.warnings.contains(warning) {

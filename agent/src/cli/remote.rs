@@ -34,10 +34,29 @@ impl Remote {
         let default = default_address(Path::new(SOCKET));
         let addr = or_environment(self.rpc_addr.as_deref(), "SERF_RPC_ADDR", default);
         let auth = or_environment(self.rpc_auth.as_deref(), "SERF_RPC_AUTH", "");
-        Client::connect(&ClientOptions::new(addr).auth(auth))
-            .await
+        let connect =
+            async |auth: &str| Client::connect(&ClientOptions::new(&addr).auth(auth)).await;
+        let connected = match handler_token(&addr).filter(|_| self.rpc_auth.is_none()) {
+            None => connect(&auth).await,
+            Some(own) if auth.is_empty() => connect(&own).await,
+            // A handler inherits the agent's `SERF_RPC_AUTH`, which a reload may have replaced.
+            Some(own) => match connect(&auth).await {
+                Err(ClientError::Server(text)) if text == error::INVALID_AUTH => {
+                    connect(&own).await
+                }
+                other => other,
+            },
+        };
+        connected
             .map_err(|error| Failure::Message(format!("Error connecting to Serf agent: {error}")))
     }
+}
+
+/// Returns the token that the agent at `addr` has given this process as its handler.
+fn handler_token(addr: &str) -> Option<String> {
+    let own_addr = std::env::var("SERF_SELF_RPC_ADDR").ok()?;
+    let token = std::env::var("SERF_SELF_RPC_AUTH").ok();
+    token.filter(|_| own_addr == addr)
 }
 
 /// Returns the socket if it exists, even if this user cannot access it. Another process at the default

@@ -14,7 +14,7 @@ pub(super) struct Local {
     pub(super) rollout: Option<String>,
     /// Where `serf` reaches the agent, if that is known.
     pub(super) rpc_addr: Option<String>,
-    /// The token that it needs there, unless the agent's environment has one.
+    /// A token for that address, if the agent needs one.
     pub(super) rpc_auth: Option<&'static str>,
 }
 
@@ -37,9 +37,11 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
     let mut set = |key: &str, value: &str| variables.push((key.to_owned(), value.to_owned()));
     if let Some(addr) = rpc_addr {
         set("SERF_RPC_ADDR", addr);
-    }
-    if let Some(token) = rpc_auth {
-        set("SERF_RPC_AUTH", token);
+        // As `SERF_RPC_AUTH`, the token would also go to other agents, which refuse it.
+        if let Some(token) = rpc_auth {
+            set("SERF_SELF_RPC_ADDR", addr);
+            set("SERF_SELF_RPC_AUTH", token);
+        }
     }
     set("SERF_EVENT", event.kind());
     set("SERF_SELF_NAME", name);

@@ -44,10 +44,9 @@ impl Tokens {
         is(shown, &self.http_read).then_some(Rights::Read)
     }
 
-    /// Returns the `SERF_RPC_AUTH` that handlers need, given the one in the agent's own environment. That
-    /// one stays while the agent accepts it, because a handler may also use it for other agents.
-    pub(crate) fn for_handlers(&self, inherited: &str) -> Option<&'static str> {
-        if self.rpc.is_empty() || self.rpc_rights(inherited).is_some() {
+    /// Returns the RPC token of handlers, if they need one.
+    pub(crate) fn for_handlers(&self) -> Option<&'static str> {
+        if self.rpc.is_empty() {
             return None;
         }
         HANDLER_TOKEN.get_or_init(generate).as_deref()

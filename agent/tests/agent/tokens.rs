@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::containers::start;
 use crate::http::ask;
-use crate::support::{Agent, Process, Scratch, Which, eventually, run, stderr, stdout};
+use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, run, stderr, stdout};
 
 const FULL: &str = "full-4f1c9a7e";
 const READ: &str = "read-20b7c3d1";
@@ -151,4 +151,24 @@ fn a_reload_replaces_the_tokens_of_clients_and_handlers_keep_theirs() {
         [401, 200]
     );
     run_handler("rpc-new", "second");
+}
+
+#[test]
+fn a_handler_calls_its_own_agent_and_others_with_or_without_an_inherited_token() {
+    let serf = Which::Ours.program();
+    for inherited in ["", READ] {
+        let other = start("other", &[&format!("-set=rpc_auth={inherited}")]);
+        let (ip, there) = (fresh_ip(), &other.rpc_addr);
+        let (bind, rpc) = (format!("-bind={ip}"), format!("-rpc-addr={ip}:7373"));
+        let handler = format!(
+            "-event-handler=member-join={serf} info && {serf} tags -rpc-addr={there} -set called=yes"
+        );
+        let token = format!("-set=rpc_auth={FULL}");
+        let args = ["agent", "-node=own", &bind, &rpc, &token, &handler];
+        let _own = Process::start_in(Which::Ours, &args, &[("SERF_RPC_AUTH", inherited)]);
+        eventually("the handler's calls", || {
+            let members = say(&other, inherited, "members");
+            members.contains("called=yes").then_some(()).ok_or(members)
+        });
+    }
 }
