@@ -13,6 +13,9 @@ const HIDDEN: &str = "(hidden)";
 /// A shorter secret may be a part of ordinary words, or equal to one.
 const DISTINCTIVE_BYTES: usize = 8;
 
+/// A shorter secret that has only letters may be an ordinary word.
+const WORD_BYTES: usize = 16;
+
 static SECRETS: RwLock<Secrets> = RwLock::new(Secrets::new());
 
 /// Hides these texts from now on. One that has been replaced stays hidden, as other agents may still use it.
@@ -32,8 +35,8 @@ pub(crate) fn redact(text: &str) -> Cow<'_, str> {
     read().redact(text)
 }
 
-/// Hides the secrets in data for programs, such as JSON or a payload. It leaves out those that could be a
-/// part of the data's syntax: short ones, and numbers.
+/// Hides the secrets in data for programs, such as JSON or a payload. It leaves out those that data may contain
+/// by chance: short ones, numbers and words. Hiding them would corrupt the data, and let a reader guess them.
 pub(crate) fn redact_data(data: &[u8]) -> Cow<'_, [u8]> {
     read().redact_data(data)
 }
@@ -91,11 +94,8 @@ impl Secrets {
     }
 
     fn redact_data<'a>(&self, data: &'a [u8]) -> Cow<'a, [u8]> {
-        let is_distinctive = |secret: &&str| {
-            secret.len() >= DISTINCTIVE_BYTES && !secret.bytes().all(|it| it.is_ascii_digit())
-        };
         let mut data = Cow::Borrowed(data);
-        for secret in self.iter().filter(is_distinctive) {
+        for secret in self.iter().filter(|secret| is_distinctive(secret)) {
             if data.utf8_chunks().any(|it| it.valid().contains(secret)) {
                 let mut hidden = Vec::with_capacity(data.len());
                 for chunk in data.utf8_chunks() {
@@ -107,6 +107,14 @@ impl Secrets {
         }
         data
     }
+}
+
+fn is_distinctive(secret: &str) -> bool {
+    let is_number = secret.bytes().all(|it| it.is_ascii_digit());
+    let is_word = secret.len() < WORD_BYTES
+        && secret.starts_with(char::is_alphabetic)
+        && secret.chars().skip(1).all(char::is_lowercase);
+    secret.len() >= DISTINCTIVE_BYTES && !is_number && !is_word
 }
 
 fn replace(text: &str, secret: &str) -> String {

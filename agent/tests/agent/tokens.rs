@@ -83,6 +83,39 @@ fn no_reply_page_or_metric_holds_a_secret() {
 }
 
 #[test]
+fn a_token_that_is_a_word_stays_in_data_and_is_hidden_in_command_lines_and_output() {
+    let check = json!({ "command": "echo A=production; exit 2" });
+    let agent = start(
+        "a",
+        &[
+            "-set=rpc_auth=production",
+            &format!("-set=rpc_read_auth={READ}"),
+            &format!(
+                "-set=services={}",
+                json!({ "name": "web", "port": 80, "check": check })
+            ),
+            "-tag=env=production",
+            "-event-handler=user=A=production false",
+            "-event-handler=query=echo $SERF_TAG_ENV",
+        ],
+    );
+    say(&agent, "production", "event -coalesce=false deploy");
+    agent.process.wait_for("Error invoking");
+    let page = |path| ask(&agent, "GET", path, &[]).1;
+    let response = say(&agent, "production", "query env");
+    for data in [say(&agent, READ, "members"), page("/v1/members"), response] {
+        assert!(data.contains("production"), "{data}");
+    }
+    let reads = ["info", "service -detailed", "queue", "scenario"].map(|it| say(&agent, READ, it));
+    let pages = ["/metrics", "/healthz", "/v1/services"].map(page);
+    let texts = reads.concat() + &pages.concat();
+    assert!(
+        texts.contains("A=(hidden)") && !texts.contains("A=production"),
+        "{texts}"
+    );
+}
+
+#[test]
 fn a_reload_replaces_the_tokens_of_clients_and_handlers_keep_theirs() {
     let scratch = Scratch::new("tokens");
     let handler = format!(

@@ -214,7 +214,7 @@ fn step(request: &RolloutRequest) -> Result<Step, String> {
     };
     validate(&step)?;
     // The payload is kept in a cluster key, which any client may read.
-    if secrets::redact(&step.payload) != step.payload {
+    if secrets::redact_data(step.payload.as_bytes()) != step.payload.as_bytes() {
         return Err("the payload contains a key or token of this agent".to_owned());
     }
     Ok(step)
