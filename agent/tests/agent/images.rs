@@ -33,6 +33,12 @@ fn image(scratch: &Scratch, args: &[&str]) -> String {
     snapshot
 }
 
+/// Returns the flag that adopts what the agent has set aside.
+fn advice(agent: &Agent) -> String {
+    let warning = agent.process.wait_for("belongs to another cluster");
+    format!("-set={}", warning.rsplit_once("-set ").unwrap().1.trim())
+}
+
 #[test]
 fn what_another_cluster_has_stored_stays_aside_until_it_is_adopted() {
     let scratch = Scratch::new("image");
@@ -53,13 +59,12 @@ fn what_another_cluster_has_stored_stays_aside_until_it_is_adopted() {
     };
 
     let clone = boot(&[]);
-    let warning = clone.process.wait_for("belongs to another cluster");
+    let advice = advice(&clone);
     expect(&clone, "state -get feature", "on");
     assert!(!say(&clone, "state -cluster").contains("staging"));
     assert!(!say(&clone, "ban -list").contains("db1"));
     stop(clone);
 
-    let advice = format!("-set={}", warning.rsplit_once("-set ").unwrap().1.trim());
     let clone = boot(&[&advice]);
     expect(&seed, "state -get db", "staging");
     expect(&seed, "ban -list", "db1");
@@ -69,7 +74,7 @@ fn what_another_cluster_has_stored_stays_aside_until_it_is_adopted() {
 }
 
 #[test]
-fn a_new_key_or_a_new_name_alone_is_the_same_cluster_and_a_new_label_is_not() {
+fn a_new_key_or_a_new_name_alone_is_the_same_cluster_and_a_new_label_without_seeds_is_not() {
     let scratch = Scratch::new("image");
     let snapshot = image(&scratch, &[STAGING]);
     for (name, label, value) in [
@@ -81,7 +86,32 @@ fn a_new_key_or_a_new_name_alone_is_the_same_cluster_and_a_new_label_is_not() {
         assert_eq!(say(&agent, "state -get db"), value, "{name} {label}");
         stop(agent);
     }
-    assert!(fs::exists(scratch.path("s.foreign-1.store")).unwrap());
+}
+
+#[test]
+fn a_new_label_with_the_same_name_key_and_seeds_is_the_same_cluster() {
+    let scratch = Scratch::new("image");
+    let seed = format!("-retry-join={}", fresh_ip());
+    let snapshot = image(&scratch, &[STAGING, &seed]);
+    let args = [&snapshot, STAGING, &seed, "-label=staging"];
+    let agent = Agent::start(Which::Ours, "builder", &args);
+    assert_eq!(say(&agent, "state -get db"), "staging");
+}
+
+#[test]
+fn a_leftover_setting_adopts_nothing_from_a_later_image() {
+    let scratch = Scratch::new("image");
+    let snapshot = image(&scratch, &[STAGING]);
+    let clone = Agent::start(Which::Ours, "web2", &[&snapshot, PRODUCTION]);
+    let advice = advice(&clone);
+    stop(clone);
+
+    fs::remove_dir_all(scratch.path("")).unwrap();
+    fs::create_dir(scratch.path("")).unwrap();
+    image(&scratch, &[STAGING]);
+    let clone = Agent::start(Which::Ours, "web2", &[&snapshot, PRODUCTION, &advice]);
+    clone.process.wait_for("Cannot adopt");
+    assert_eq!(say(&clone, "state -get db"), "");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //!
 //! A label names a cluster. Without a new one, there are three signs: the gossip key, the node's name and its
 //! seeds. Each of them also changes in the life of one cluster, so it takes two at the same start.
+//! A cluster can also get a new label. That is believed only if nothing else has changed.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -78,16 +79,20 @@ impl Identity {
         is_renamed: bool,
         snapshot: &[u8],
     ) -> Option<String> {
-        if self.label != current.label {
-            let (old, new) = (&self.label, &current.label);
-            return Some(format!("its label is {old:?}, and the agent's is {new:?}"));
-        }
         let has_new_key = self.keys != current.keys && self.keys.is_disjoint(&current.keys);
-        let has_new_seeds = || {
-            !current.seeds.is_empty()
-                && self.seeds.is_disjoint(&current.seeds)
-                && !members_as_seeds(snapshot).any(|seed| current.seeds.contains(&seed))
+        let has_known_seed = || {
+            !self.seeds.is_disjoint(&current.seeds)
+                || members_as_seeds(snapshot).any(|seed| current.seeds.contains(&seed))
         };
+        let has_new_seeds = || !current.seeds.is_empty() && !has_known_seed();
+        if self.label != current.label {
+            // Clusters without a key may share their names and seeds, and differ only in their labels.
+            let is_comparable = self.label.is_empty() || !self.keys.is_empty();
+            let is_relabelled = is_comparable && !has_new_key && !is_renamed && has_known_seed();
+            let (old, new) = (&self.label, &current.label);
+            return (!is_relabelled)
+                .then(|| format!("its label is {old:?}, and the agent's is {new:?}"));
+        }
         let changed = match (has_new_key, is_renamed) {
             (true, true) => "the gossip key and the node's name",
             (true, false) if has_new_seeds() => "the gossip key and the seeds",
@@ -145,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn another_cluster_has_another_label_or_two_other_signs() {
+    fn another_cluster_differs_in_more_than_one_sign() {
         let stored = identity("", "old older", "seed");
         let snapshot = b"alive: db 10.0.0.2:7946\nleave\n";
         for (label, keys, seeds, is_renamed, is_other) in [
@@ -157,7 +162,12 @@ mod tests {
             ("", "old", "", true, false),
             ("", "old", "10.0.0.2", true, false),
             ("", "new", "10.0.0.2:7946", false, false),
-            ("prod", "old", "seed", false, true),
+            ("prod", "old", "seed", false, false),
+            ("prod", "old", "10.0.0.2", false, false),
+            ("prod", "old", "seed", true, true),
+            ("prod", "new", "seed", false, true),
+            ("prod", "old", "other", false, true),
+            ("prod", "old", "", false, true),
             ("", "new", "seed", true, true),
             ("", "", "seed", true, true),
             ("", "new", "other", false, true),
@@ -173,5 +183,8 @@ mod tests {
         }
         let plain = identity("", "", "seed");
         assert_eq!(plain.other_cluster(&plain, true, b""), None);
+        let [staging, prod] = ["staging", "prod"].map(|label| identity(label, "", "seed"));
+        assert_eq!(plain.other_cluster(&prod, false, b""), None);
+        assert!(staging.other_cluster(&prod, false, b"").is_some());
     }
 }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use serf_core::Event;
 use serf_tokio::files::{Store, Transaction};
+use ssh_key::HashAlg;
 
 use super::source::{Loaded, read_keyring};
 use crate::agent::Agent;
@@ -28,6 +29,9 @@ const NAME: &str = "name";
 const KEPT: [&str; 3] = ["signatures", "imported", adoption::TABLE];
 
 const STORE_SUFFIX: &str = ".store";
+
+/// How much of a hash the name of a copy has, in bytes.
+const ID_BYTES: usize = 6;
 
 /// Marks the store as that of this node and its cluster. What another one has stored is set aside first.
 /// Returns whether the store names another node or cluster.
@@ -88,7 +92,7 @@ fn leave_behind(
     differences: &str,
     transaction: &mut Transaction,
 ) -> Result<(), String> {
-    let copy = files.unused_name();
+    let copy = files.name_of_copy();
     let path = files.store.path().display();
     files.set_aside(&copy).map_err(|error| {
         format!("cannot set aside '{path}', which belongs to another cluster: {error}")
@@ -130,12 +134,18 @@ impl Files<'_> {
         bytes.unwrap_or_default()
     }
 
-    /// Returns a name for copies that replaces no earlier ones.
-    fn unused_name(&self) -> PathBuf {
-        let base = self.store.path().with_extension("");
-        let mut names = (1_u64..).map(|number| with_suffix(&base, &format!(".foreign-{number}")));
-        let unused = names.find(|name| !with_suffix(name, STORE_SUFFIX).exists());
-        unused.expect("there are fewer files than numbers")
+    /// Returns a name for copies that depends on their contents. An `adopt_snapshot` that has stayed in the
+    /// configuration therefore never names the files of a later image.
+    fn name_of_copy(&self) -> PathBuf {
+        let path = self.store.path();
+        // Copying reports a store that cannot be read.
+        let contents = [fs::read(path).unwrap_or_default(), self.read_snapshot()].concat();
+        let hash = HashAlg::Sha256.digest(&contents);
+        let id: String = hash[..ID_BYTES]
+            .iter()
+            .map(|it| format!("{it:02x}"))
+            .collect();
+        with_suffix(&path.with_extension(""), &format!(".foreign-{id}"))
     }
 
     /// Copies both files, and then empties the snapshot. After an error, both are unchanged.
