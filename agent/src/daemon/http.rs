@@ -50,6 +50,7 @@ pub(super) async fn start(
         announcer: Arc::clone(&agent.announcer),
         paths: Observer(Arc::clone(agent)),
         query_failures: Arc::clone(&agent.query_failures),
+        reporter: Arc::clone(&agent.reporter),
         conditions: Box::new(move |stats| for_conditions.conditions(stats)),
         health: Box::new(move |stats| for_health.health(stats)),
         unready_reasons: Box::new(move |stats| for_readiness.unready_reasons(stats)),

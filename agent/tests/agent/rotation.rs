@@ -99,6 +99,23 @@ fn a_member_without_the_primary_key_is_named_until_it_has_it() {
 }
 
 #[test]
+fn a_query_names_the_key_of_a_member_that_it_cannot_reach() {
+    // With this profile, the member stays listed for half a minute.
+    let asker = Agent::start(Which::Ours, "a", &["-profile=wan", "-encrypt", OLD]);
+    let scratch = Scratch::new("rotate");
+    let file = scratch.write("keyring", &format!("[\"{OLD}\"]"));
+    let join = format!("-join={}", asker.ip);
+    let other = crate::containers::start("b", &["-keyring-file", &file, &join]);
+    scratch.write("keyring", r#"["BBBBBBBBBBBBBBBBBBBBBA=="]"#);
+    other.run(Which::Ours, "reload", &[]);
+    eventually("the reason", || {
+        let said = stderr(&asker.run(Which::Ours, "query", &["-timeout=500ms", "ping"]));
+        let expected = "No answer from b: timed out, and its gossip key differs";
+        said.contains(expected).then_some(()).ok_or(said)
+    });
+}
+
+#[test]
 fn a_new_host_keeps_the_key_of_a_member_that_only_a_restarted_peer_remembers() {
     let scratch = Scratch::new("rotate");
     let file = scratch.write("keyring", &format!("[\"{OLD}\"]"));

@@ -128,6 +128,12 @@ impl Reporter {
         peers.keys().cloned().collect()
     }
 
+    /// Returns whether a member is one of the [undecryptable peers](Self::undecryptable_peers).
+    pub(crate) fn is_undecryptable(&self, member: &Name) -> bool {
+        let last = lock(&self.undecryptable).get(member).copied();
+        last.is_some_and(|time| time.elapsed() < UNDECRYPTABLE_MEMORY)
+    }
+
     /// Responds to the query in the background.
     pub(crate) fn respond(self: Arc<Self>, query: Query) {
         tokio::spawn(async move {

@@ -39,6 +39,7 @@ use crate::agent::reports::story::Stories;
 use crate::cluster::catalogue::{Snapshots, Usage};
 use crate::cluster::distance::DistanceCache;
 use crate::diagnostics::demo::Demo;
+use crate::diagnostics::reachability::Reporter;
 use crate::handler::failure::QueryFailures;
 use crate::monitoring::telemetry::Reading;
 use crate::security::bans::Bans;
@@ -68,6 +69,7 @@ pub(crate) struct Backend {
     pub(crate) announcer: Arc<Announcer>,
     pub(crate) paths: Observer,
     pub(crate) query_failures: Arc<QueryFailures>,
+    pub(crate) reporter: Arc<Reporter>,
     pub(crate) conditions: Report<Vec<Condition>>,
     pub(crate) health: Report<Health>,
     pub(crate) unready_reasons: Report<Vec<&'static str>>,

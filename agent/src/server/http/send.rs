@@ -19,9 +19,10 @@ use crate::agent::events::verified::EventSender;
 use crate::agent::publish::state::change_state;
 use crate::agent::reports::audit::Client;
 use crate::diagnostics::demo::Demo;
+use crate::diagnostics::reachability::Reporter;
 use crate::rpc::codec;
 use crate::rpc::protocol::QueryRequest;
-use crate::server::rpc::{SILENT, ask, declined};
+use crate::server::rpc::{ask, declined, silent};
 use crate::text::duration::GoDuration;
 
 /// The size limit of a payload, in bytes. The node's limit may be lower.
@@ -122,6 +123,7 @@ pub(super) async fn query(
     let payload = body(request).await?;
     client.asks_to_query(&name);
     let failures = Arc::clone(&backend.query_failures);
+    let reporter = Arc::clone(&backend.reporter);
     let question = QueryRequest {
         name,
         filter_nodes: Some(nodes),
@@ -136,7 +138,8 @@ pub(super) async fn query(
     let work = queries.admit(async move {
         let Ok(mut answers) = begun.await else { return };
         while let Some(answer) = answers.next().await {
-            for line in lines(answer, |member| failures.reason(answers.query(), member)) {
+            let failure = |member: &Name| failures.reason(answers.query(), member);
+            for line in lines(answer, failure, &reporter) {
                 if !deliver(&mut sender, written(&line) + "\n").await {
                     return;
                 }
@@ -149,7 +152,11 @@ pub(super) async fn query(
 }
 
 /// `failure` returns how a member's handler has failed, if it has.
-fn lines(answer: Reported, failure: impl Fn(&Name) -> Option<String>) -> Vec<Value> {
+fn lines(
+    answer: Reported,
+    failure: impl Fn(&Name) -> Option<String>,
+    reporter: &Reporter,
+) -> Vec<Value> {
     let none = |from: &Name, why: &str| json!({ "from": from, "missing": failure(from).as_deref().unwrap_or(why) });
     match answer {
         Reported::Response { from, payload } => {
@@ -158,8 +165,8 @@ fn lines(answer: Reported, failure: impl Fn(&Name) -> Option<String>) -> Vec<Val
         }
         Reported::Declined { from, why } => vec![none(&from, declined(why))],
         Reported::Silent { members } => {
-            let silent = members.iter();
-            silent.map(|it| none(it, SILENT)).collect()
+            let members = members.iter();
+            members.map(|it| none(it, silent(it, reporter))).collect()
         }
         _ => Vec::new(),
     }

@@ -29,7 +29,7 @@ use crate::rpc::protocol::ReloadResponse;
 use crate::system::connection_limit::ConnectionLimit;
 use connection::Connection;
 pub(crate) use listener::Listener;
-pub(crate) use query::{SILENT, ask, declined};
+pub(crate) use query::{ask, declined, silent};
 use strangers::Strangers;
 
 /// Connections open at once. For one more, the one that has been idle the longest has to go, those

@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::subscription::Output;
+use crate::diagnostics::reachability::Reporter;
 use crate::handler::failure::QueryFailures;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, error, query};
@@ -26,8 +27,14 @@ const READING: Duration = Duration::from_millis(20);
 const INTERNAL: &str = "_serf_";
 const PING: &str = "_serf_ping";
 
-/// The reason for a member that did not respond.
-pub(crate) const SILENT: &str = "timed out";
+/// Returns the reason for a member that did not respond.
+pub(crate) fn silent(member: &Name, reporter: &Reporter) -> &'static str {
+    if reporter.is_undecryptable(member) {
+        "timed out, and its gossip key differs from this agent's (see `serf keys -list`)"
+    } else {
+        "timed out"
+    }
+}
 
 /// Returns the reason for a member that declined.
 pub(crate) const fn declined(why: NoAnswer) -> &'static str {
@@ -70,6 +77,7 @@ pub(super) async fn pass_on(
     seq: u64,
     mut answers: Answers,
     failures: Arc<QueryFailures>,
+    reporter: Arc<Reporter>,
     output: Output,
     mut stop: oneshot::Receiver<()>,
 ) -> io::Result<()> {
@@ -103,7 +111,8 @@ pub(super) async fn pass_on(
             Answer::Silent { members } => {
                 for member in members.iter() {
                     let reason = failures.reason(answers.query(), member);
-                    missing.push(format!("{member}: {}", reason.as_deref().unwrap_or(SILENT)));
+                    let reason = reason.as_deref().unwrap_or(silent(member, &reporter));
+                    missing.push(format!("{member}: {reason}"));
                 }
                 continue;
             }

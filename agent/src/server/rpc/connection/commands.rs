@@ -164,8 +164,11 @@ impl Connection {
             refused(failure)
         })?;
         let failures = Arc::clone(&self.agent.query_failures);
-        self.subscribe(|output, stop| query::pass_on(seq, answers, failures, output, stop))
-            .await
+        let reporter = Arc::clone(&self.agent.reporter);
+        self.subscribe(|output, stop| {
+            query::pass_on(seq, answers, failures, reporter, output, stop)
+        })
+        .await
     }
 
     pub(super) async fn respond(&mut self) -> Replied {
