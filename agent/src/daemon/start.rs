@@ -14,7 +14,7 @@ use super::{addresses, http, network, owner, reaper};
 use crate::agent::health::{address, conditions, key_age, symptoms};
 use crate::agent::join::mdns;
 use crate::agent::operations::requests;
-use crate::agent::reports::{audit, deletions, dissemination, pings, storage};
+use crate::agent::reports::{audit, deletions, dissemination, pings, returned_keys, storage};
 use crate::agent::{Agent, events};
 use crate::config::Settings;
 use crate::diagnostics::demo::Demo;
@@ -71,6 +71,7 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
         .await
         .map_err(|error| format!("Failed to start the Serf agent: {error}"))?;
     let checkpoints = store.as_ref().map(Store::checkpoints);
+    let stored_keys = returned_keys::Known::load(store.as_ref());
     let (agent, node_events) = assemble(&loaded, &bind, log, store, handover).await?;
     let settings = &loaded.settings;
     let discovery = &loaded.discovery;
@@ -81,6 +82,7 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let mut templates = Templates::new(Arc::clone(&agent.telemetry));
     templates.follow(agent.catalogue(), discovery.templates.clone());
     spawn_watchers(&agent, settings);
+    tokio::spawn(returned_keys::watch(Arc::clone(&agent), stored_keys));
     start_telemetry(&agent, settings).await;
     if let Some(discover) = settings.discover.clone() {
         mdns::start(Arc::clone(&agent), discover, settings.replay_on_join)

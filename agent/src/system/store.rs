@@ -6,6 +6,9 @@ use std::time::Duration;
 use serf_tokio::Handle;
 use serf_tokio::files::{FileError, Store};
 
+/// The table in which the node keeps the cluster's keys.
+pub(crate) const CLUSTER_KEYS: &str = "cluster-keys";
+
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Opens the store beside the snapshot, or else the one beside the services file.

@@ -272,16 +272,26 @@ fn a_state_file_of_the_second_release_opens_whole() {
 }
 
 #[test]
-fn deleting_more_keys_than_are_remembered_warns_and_names_the_absent() {
-    let agent = Agent::start(Which::Ours, "a", &["-log-level=warn"]);
-    let mut absent = Agent::start(Which::Ours, "b", &["-join", &agent.ip.to_string()]);
-    absent.wait_for_members(&[("a", "alive"), ("b", "alive")]);
-    absent.run(Which::Ours, "leave", &[]);
-    absent.process.exit_code();
+fn deleting_more_keys_than_are_remembered_warns_and_names_the_absent_and_the_keys_that_return() {
+    let scratch = Scratch::new("deletions");
+    let start = |name, more: &[&str]| {
+        let snapshot = format!("-snapshot={}", scratch.path(name));
+        let args = [&["-log-level=warn", &snapshot], more].concat();
+        Agent::start(Which::Ours, name, &args)
+    };
+    let leave = |mut agent: Agent| {
+        agent.run(Which::Ours, "leave", &[]);
+        agent.process.exit_code();
+    };
+    let agent = start("a", &[]);
+    state(&agent, &["-cluster", "-set", "old=1"]);
+    let absent = start("b", &["-join", &agent.ip.to_string()]);
+    wait_for_state(&absent, &["-get", "old"], "1\n");
+    leave(absent);
     agent.wait_for_members(&[("a", "alive"), ("b", "left")]);
+    state(&agent, &["-cluster", "-delete", "old"]);
     let keys =
         (0..=serf_core::ClusterState::REMEMBERED_DELETIONS).map(|n| (format!("j{n}"), json!("")));
-    let scratch = Scratch::new("deletions");
     let file = scratch.write("keys", &serde_json::Value::from_iter(keys).to_string());
     state(&agent, &["-import", &file]);
     let deleted = agent.run(Which::Ours, "state", &["-cluster", "-delete-prefix", "j"]);
@@ -290,4 +300,12 @@ fn deleting_more_keys_than_are_remembered_warns_and_names_the_absent() {
         "{deleted:?}"
     );
     agent.process.wait_for("would bring deleted keys back: b.");
+
+    // After a restart, no agent knows who was absent.
+    leave(agent);
+    let agent = start("a", &[]);
+    state(&agent, &["-cluster", "-set", "new=1"]);
+    let _returned = start("b", &["-join", &agent.ip.to_string()]);
+    let warning = agent.process.wait_for("may have brought deleted keys back");
+    assert!(warning.contains("back: old. Delete"), "{warning}");
 }

@@ -7,11 +7,13 @@
 //! - `pings`: pings that were meant for another node
 //! - `storage`: problems with the snapshot
 //! - `deletions`: absent members that would bring deleted keys back
+//! - `returned_keys`: keys that may have come back in that way
 
 pub(crate) mod audit;
 pub(crate) mod deletions;
 pub(crate) mod dissemination;
 pub(super) mod lossy;
 pub(crate) mod pings;
+pub(crate) mod returned_keys;
 pub(crate) mod storage;
 pub(crate) mod story;

@@ -6,12 +6,12 @@ use serf_core::ClusterState;
 use serf_tokio::files::{Store, Transaction};
 
 use super::{STORE_SUFFIX, name_of, with_suffix};
+use crate::system::store::CLUSTER_KEYS;
 
 /// Has the path of each copy that was adopted. A setting that stays in the configuration, and then in an
 /// image, must not bring it into a third cluster.
 pub(super) const TABLE: &str = "adopted";
 
-const CLUSTER_KEYS: &str = "cluster-keys";
 const LOCAL_KEYS: &str = "local-keys";
 const BANS: &str = "bans";
 
