@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::rpc::client::ClientOptions;
 use crate::rpc::protocol::{Stats, error};
-use crate::rpc::{Client, ClientError};
+use crate::rpc::{Client, ClientError, ConnectError};
 
 use super::command::Failure;
 use super::output::complain;
@@ -41,7 +41,9 @@ impl Remote {
             Some(own) if auth.is_empty() => connect(&own).await,
             // A handler inherits the agent's `SERF_RPC_AUTH`, which a reload may have replaced.
             Some(own) => match connect(&auth).await {
-                Err(ClientError::Server(text)) if text == error::INVALID_AUTH => {
+                Err(ConnectError::Refused(ClientError::Server(text)))
+                    if text == error::INVALID_AUTH =>
+                {
                     connect(&own).await
                 }
                 other => other,
