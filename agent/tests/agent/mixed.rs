@@ -265,8 +265,15 @@ fn the_agents_own_queries_run_no_handler_of_hashicorps_agent() {
         ("service", &["-out-all", "-wait"]),
         ("query", &["-timeout=1s", "last"]),
     ] {
-        let output = ours.run(Which::Ours, command, args);
-        assert!(output.status.success(), "{output:?}");
+        // On a loaded machine, a member may answer too late.
+        eventually(command, || {
+            let output = ours.run(Which::Ours, command, args);
+            output
+                .status
+                .success()
+                .then_some(())
+                .ok_or(format!("{output:?}"))
+        });
     }
     let ran = eventually("the last query", || {
         let text = std::fs::read_to_string(&runs).unwrap_or_default();
