@@ -129,6 +129,11 @@ impl Driver {
         self.dispatcher.wake(&mut self.node, now);
     }
 
+    /// Reads the clock again within a long wake-up.
+    pub(crate) fn refresh_time(&mut self) {
+        self.dispatcher.now = self.clock.now();
+    }
+
     /// Returns whether a tick is due. If so, read the socket first, bypassing any cached readiness.
     #[must_use]
     pub fn due(&self) -> bool {
@@ -180,7 +185,7 @@ impl Driver {
     pub fn command(&mut self, command: Command) {
         if matches!(command.0, Kind::Pause(..)) {
             // The call may be later than the wake-up, and a sleep must not end early.
-            self.dispatcher.now = self.clock.now();
+            self.refresh_time();
         }
         self.dispatcher
             .command(command, &mut self.node, &self.counters);
@@ -194,33 +199,44 @@ impl Driver {
 
     /// Returns the next I/O operation. Its data, if any, replaces the contents of `buf`.
     pub fn poll(&mut self, buf: &mut Vec<u8>) -> Io {
+        loop {
+            if let Some(io) = self.step(buf) {
+                return io;
+            }
+        }
+    }
+
+    /// Takes one action of the node. Returns `None` if that needs no I/O.
+    pub(crate) fn step(&mut self, buf: &mut Vec<u8>) -> Option<Io> {
         let Self {
             node, dispatcher, ..
         } = self;
-        loop {
-            buf.clear();
-            match node.poll_action(buf) {
-                Action::SendDatagram { to } => return Io::Send { to },
-                Action::OpenStream { id, to } => {
-                    self.counters.streams_dialled += 1;
-                    dispatcher.log.retry(to, node, dispatcher.now);
-                    return Io::Open { id, to };
+        buf.clear();
+        match node.poll_action(buf) {
+            Action::SendDatagram { to } => Some(Io::Send { to }),
+            Action::OpenStream { id, to } => {
+                self.counters.streams_dialled += 1;
+                dispatcher.log.retry(to, node, dispatcher.now);
+                Some(Io::Open { id, to })
+            }
+            Action::WriteStream { id } => Some(Io::Write { id }),
+            Action::CloseStream { id, abort } => Some(Io::Close { id, abort }),
+            Action::Wait(Some(deadline)) if !dispatcher.stopping => {
+                if dispatcher.release(node) {
+                    return None;
                 }
-                Action::WriteStream { id } => return Io::Write { id },
-                Action::CloseStream { id, abort } => return Io::Close { id, abort },
-                Action::Wait(Some(deadline)) if !dispatcher.stopping => {
-                    if !dispatcher.release(node) {
-                        self.deadline = deadline;
-                        let other = dispatcher.settle(node);
-                        return Io::Wait(other.map_or(deadline, |it| it.min(deadline)));
-                    }
-                }
-                // Only a drained node stops: its cursors count queued events as delivered.
-                Action::Wait(_) => {
-                    dispatcher.stopped();
-                    return Io::Stop;
-                }
-                output => dispatcher.deliver(output, node),
+                self.deadline = deadline;
+                let other = dispatcher.settle(node);
+                Some(Io::Wait(other.map_or(deadline, |it| it.min(deadline))))
+            }
+            // Only a drained node stops: its cursors count queued events as delivered.
+            Action::Wait(_) => {
+                dispatcher.stopped();
+                Some(Io::Stop)
+            }
+            output => {
+                dispatcher.deliver(output, node);
+                None
             }
         }
     }

@@ -37,6 +37,12 @@ const READS_WHEN_DUE: usize = 4096;
 /// Stream inputs, and commands, handled per wake-up.
 const TURNS: usize = 64;
 
+/// A wake-up that has taken this long reads the socket again, so that pings do not wait for its end.
+const LONG_TURN: Duration = Duration::from_millis(5);
+
+/// Actions performed between two checks for a long wake-up.
+const SLICE: usize = 128;
+
 /// Inputs handled before the loop yields to other tasks.
 const SHARE: usize = 64;
 
@@ -151,6 +157,10 @@ impl<R: Runtime> EventLoop<R> {
                 };
                 self.streams.handle(input, &mut self.driver);
                 taken += 1;
+                // Before a tick, all input must be read.
+                if !self.driver.due() && self.is_turn_long() {
+                    break;
+                }
             }
             self.driver.tick();
             for _ in 0..TURNS {
@@ -195,20 +205,46 @@ impl<R: Runtime> EventLoop<R> {
     }
 
     /// Performs the node's actions. Returns its next deadline, or `None` if it has stopped.
+    ///
+    /// One push/pull can cause thousands of events, so the socket is read between slices of them.
     fn drain(&mut self) -> Option<serf_core::Instant> {
+        let mut reads = 0;
         loop {
-            match self.driver.poll(&mut self.output) {
-                Io::Send { to } => self.send(to),
-                Io::Open { id, to } => self.streams.dial(id, to),
-                Io::Write { id } => {
-                    let bytes = std::mem::take(&mut self.output);
-                    self.streams.write(id, bytes, &mut self.driver);
+            if reads < READS_WHEN_DUE && self.is_turn_long() {
+                reads += self.receive_meanwhile();
+            }
+            for _ in 0..SLICE {
+                match self.driver.step(&mut self.output) {
+                    None => {}
+                    Some(Io::Send { to }) => self.send(to),
+                    Some(Io::Open { id, to }) => self.streams.dial(id, to),
+                    Some(Io::Write { id }) => {
+                        let bytes = std::mem::take(&mut self.output);
+                        self.streams.write(id, bytes, &mut self.driver);
+                        // It may have taken long to encode.
+                        break;
+                    }
+                    Some(Io::Close { id, abort }) => self.streams.close(id, abort),
+                    Some(Io::Wait(deadline)) => return Some(deadline),
+                    Some(Io::Stop) => return None,
                 }
-                Io::Close { id, abort } => self.streams.close(id, abort),
-                Io::Wait(deadline) => return Some(deadline),
-                Io::Stop => return None,
             }
         }
+    }
+
+    fn is_turn_long(&self) -> bool {
+        self.driver.clock().now().since(self.driver.now()) >= LONG_TURN
+    }
+
+    /// Reads the datagrams that have arrived since the wake-up, of which the runtime does not know yet.
+    fn receive_meanwhile(&mut self) -> usize {
+        self.driver.refresh_time();
+        take(
+            &mut self.driver,
+            &mut self.received,
+            READS_PER_WAKE,
+            |buf| self.datagrams.receive_now(buf),
+        )
     }
 
     /// Sends the output. A datagram that the system refuses is dropped and counted.

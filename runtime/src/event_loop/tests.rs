@@ -238,3 +238,17 @@ fn commands_start_before_the_loop_yields() {
     assert!(block_on(poll_once(&mut running)).is_none());
     assert_eq!(runtime.0.borrow().spawned, before + 1);
 }
+
+#[test]
+fn a_long_turn_reads_the_socket_before_it_ends() {
+    let runtime = Scripted::default();
+    let options = Options::new("a").bind("127.0.0.1:0");
+    let started = start(runtime.clone(), options, Resolver::system());
+    let Started { mut event_loop, .. } = block_on(started).unwrap();
+    runtime.0.borrow_mut().receive = [ConnectionRefused.into()].into();
+    while !event_loop.is_turn_long() {
+        std::thread::yield_now();
+    }
+    event_loop.drain();
+    assert!(runtime.0.borrow().receive.is_empty());
+}
