@@ -230,6 +230,9 @@ pub(crate) struct Outbox {
 /// The capacity that is kept after a burst.
 const KEEP: usize = 32;
 
+/// The members from which acks go first. The events and the reply of one push/pull can then take tens of milliseconds.
+const ACKS_FIRST: usize = 2048;
+
 impl Outbox {
     pub(crate) const fn new(limit: usize) -> Self {
         Self {
@@ -245,7 +248,11 @@ impl Outbox {
         if self.queue.len() >= self.limit + self.members && output.may_be_dropped() {
             return false;
         }
-        self.queue.push_back(output);
+        if self.members >= ACKS_FIRST && matches!(output, Output::Ack { .. }) {
+            self.queue.push_front(output);
+        } else {
+            self.queue.push_back(output);
+        }
         true
     }
 
