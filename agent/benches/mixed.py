@@ -17,7 +17,7 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "tests"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests" / "agents"))
 from testbed.cluster import Agent, Rpc, all_know_all
 from testbed.hosts import add_bridge, add_host, inside, isolate, run, wait
 

@@ -21,7 +21,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "tests"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests" / "agents"))
 from testbed.cluster import Agent, Rpc, all_know_all, cluster, heard
 from testbed.hosts import isolate, wait
 
