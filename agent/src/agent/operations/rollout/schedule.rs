@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::messages::{Purpose, Reply, Stage, Status};
 use super::plan::Options;
-use super::view::{Sight, View};
+use super::view::{Rank, Sight, View};
 use crate::text::list;
 
 #[derive(Debug, Clone)]
@@ -197,7 +197,7 @@ impl Schedule {
         let sight = |index: usize| view.get(&self.hosts[index].name).unwrap_or(&absent);
         let mut waiting = Vec::from_iter(0..self.hosts.len());
         waiting.retain(|&index| self.hosts[index].status.stage == Stage::Waiting);
-        let zone = &self.hosts[waiting[0]].zone;
+        let zone = self.next_zone(&waiting, view);
         waiting.retain(|&index| self.hosts[index].zone == *zone);
         // Services in tags have no reason for their drain, so only the host knows that a roll-out has made it.
         waiting.sort_by_key(|&index| (!self.hosts[index].status.drained, sight(index).rank));
@@ -222,6 +222,24 @@ impl Schedule {
             }
             _ => Ok(batch),
         }
+    }
+
+    /// Returns the zone of the next batch: one that has begun, else the first with a broken host, else the first.
+    fn next_zone(&self, waiting: &[usize], view: &View) -> &String {
+        let has_begun =
+            |host: &&Host| !matches!(host.status.stage, Stage::Waiting | Stage::Excluded);
+        let begun = BTreeSet::from_iter(self.hosts.iter().filter(has_begun).map(|host| &host.zone));
+        let is_broken = |host: &Host| {
+            host.status.drained
+                || view
+                    .get(&host.name)
+                    .is_some_and(|it| it.rank == Rank::Broken)
+        };
+        let hosts = waiting.iter().map(|&index| &self.hosts[index]);
+        let first = hosts.min_by_key(|host| (!begun.contains(&host.zone), !is_broken(host)));
+        &first
+            .expect("a batch is chosen only while a host waits")
+            .zone
     }
 
     /// Returns how many more hosts must succeed, with checks that were not excused, before batches grow.

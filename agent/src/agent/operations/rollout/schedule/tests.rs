@@ -65,3 +65,17 @@ fn a_stored_batch_size_that_is_out_of_range_is_limited() {
         assert_eq!(schedule.advance(&view, Duration::ZERO), Next::Start(batch));
     }
 }
+
+#[test]
+fn the_zone_of_a_broken_host_goes_first_unless_another_has_begun() {
+    for (first, next) in [(Stage::Waiting, 2), (Stage::Succeeded, 1)] {
+        let stages = [first, Stage::Waiting, Stage::Waiting];
+        let (mut schedule, view) = site(&stages, BatchSize::Count(1));
+        schedule.hosts[2].zone = "later".to_owned();
+        schedule.hosts[2].status.drained = true;
+        assert_eq!(
+            schedule.advance(&view, Duration::ZERO),
+            Next::Start(vec![next])
+        );
+    }
+}
