@@ -59,6 +59,7 @@ TINY = {
     r"(tests/agents/fidelity/run.py .*) >": r"\1 --nodes=4 --scenarios idle --seeds=1 >",
     r"(benches/figures.py .*)": r"\1 --size 3 --minutes 0.02 --rounds 1 --packets 100",
     r"(benches/news.py .*)": r"\1 --size 3 --rounds 1 --rest 1 --events 5",
+    r"(benches/pauses.py .*)": r"\1 --members 100",
     r"(benches/mixed.py .*)": r"\1 --size 2 --mixes 1 --rates 3 --seconds 2",
     r'--nodes ([\d,]+|"\$\w+")': "--nodes 12",
     r"--seeds \d+(?=\s)": "--seeds 1",
