@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::containers::start;
 use crate::http::ask;
-use crate::support::{Agent, Process, Scratch, Which, eventually, run, stderr, stdout};
+use crate::support::{Agent, Process, Scratch, Which, eventually, fresh_ip, run, stderr, stdout};
 
 const FULL: &str = "full-4f1c9a7e";
 const READ: &str = "read-20b7c3d1";
@@ -83,6 +83,39 @@ fn no_reply_page_or_metric_holds_a_secret() {
 }
 
 #[test]
+fn a_token_that_is_a_word_stays_in_data_and_is_hidden_in_command_lines_and_output() {
+    let check = json!({ "command": "echo A=production; exit 2" });
+    let agent = start(
+        "a",
+        &[
+            "-set=rpc_auth=production",
+            &format!("-set=rpc_read_auth={READ}"),
+            &format!(
+                "-set=services={}",
+                json!({ "name": "web", "port": 80, "check": check })
+            ),
+            "-tag=env=production",
+            "-event-handler=user=A=production false",
+            "-event-handler=query=echo $SERF_TAG_ENV",
+        ],
+    );
+    say(&agent, "production", "event -coalesce=false deploy");
+    agent.process.wait_for("Error invoking");
+    let page = |path| ask(&agent, "GET", path, &[]).1;
+    let response = say(&agent, "production", "query env");
+    for data in [say(&agent, READ, "members"), page("/v1/members"), response] {
+        assert!(data.contains("production"), "{data}");
+    }
+    let reads = ["info", "service -detailed", "queue", "scenario"].map(|it| say(&agent, READ, it));
+    let pages = ["/metrics", "/healthz", "/v1/services"].map(page);
+    let texts = reads.concat() + &pages.concat();
+    assert!(
+        texts.contains("A=(hidden)") && !texts.contains("A=production"),
+        "{texts}"
+    );
+}
+
+#[test]
 fn a_reload_replaces_the_tokens_of_clients_and_handlers_keep_theirs() {
     let scratch = Scratch::new("tokens");
     let handler = format!(
@@ -151,4 +184,24 @@ fn a_reload_replaces_the_tokens_of_clients_and_handlers_keep_theirs() {
         [401, 200]
     );
     run_handler("rpc-new", "second");
+}
+
+#[test]
+fn a_handler_calls_its_own_agent_and_others_with_or_without_an_inherited_token() {
+    let serf = Which::Ours.program();
+    for inherited in ["", READ] {
+        let other = start("other", &[&format!("-set=rpc_auth={inherited}")]);
+        let (ip, there) = (fresh_ip(), &other.rpc_addr);
+        let (bind, rpc) = (format!("-bind={ip}"), format!("-rpc-addr={ip}:7373"));
+        let handler = format!(
+            "-event-handler=member-join={serf} info && {serf} tags -rpc-addr={there} -set called=yes"
+        );
+        let token = format!("-set=rpc_auth={FULL}");
+        let args = ["agent", "-node=own", &bind, &rpc, &token, &handler];
+        let _own = Process::start_in(Which::Ours, &args, &[("SERF_RPC_AUTH", inherited)]);
+        eventually("the handler's calls", || {
+            let members = say(&other, inherited, "members");
+            members.contains("called=yes").then_some(()).ok_or(members)
+        });
+    }
 }
