@@ -4,6 +4,7 @@
 //! [step](Bridge::step) at a time.
 
 mod failures;
+mod grace;
 mod introductions;
 mod lifecycle;
 mod turn;
@@ -25,11 +26,11 @@ use serf_sim::hosting::Notice;
 use serf_sim::{Action, Instant, State, World};
 
 use self::failures::Progress;
+pub(crate) use self::grace::GRACE_PERIOD;
 use self::introductions::Introductions;
-pub(crate) use self::lifecycle::GRACE_PERIOD;
 use crate::executor::{Executor, LocalFuture};
 use crate::log::timeline;
-use crate::process::{History, HostClocks, Instance, Service, StateCell};
+use crate::process::{History, HostClocks, Instance, Joins, Service, StateCell};
 use crate::wakers::{Ready, TaskId};
 
 /// Returns the future of a node's service, which puts its state into the cell.
@@ -60,8 +61,9 @@ pub(crate) struct Bridge {
     progress: Progress,
     introductions: Introductions,
     pub(crate) grace_period: Duration,
-    /// When each service that was asked to stop is killed, by node index.
-    grace_ends: BTreeMap<usize, Instant>,
+    /// When each service that is stopping was asked to, by node index.
+    stop_requests: BTreeMap<usize, Instant>,
+    joins: Joins,
     /// The stores of the hosts that have no process, by node index.
     saved: BTreeMap<usize, Vec<u8>>,
     /// The caller performs these.
@@ -82,7 +84,8 @@ impl Bridge {
             progress: Progress::default(),
             introductions: Introductions::default(),
             grace_period: GRACE_PERIOD,
-            grace_ends: BTreeMap::new(),
+            stop_requests: BTreeMap::new(),
+            joins: Joins::default(),
             saved: BTreeMap::new(),
             external: VecDeque::new(),
         }
@@ -114,7 +117,11 @@ impl Bridge {
             .timers
             .peek()
             .map_or(Instant::FAR_FUTURE, |Reverse((at, _))| *at);
-        self.grace_ends.values().copied().fold(timer, Instant::min)
+        let kills = self
+            .stop_requests
+            .values()
+            .map(|at| *at + self.grace_period);
+        kills.fold(timer, Instant::min)
     }
 
     /// Takes the world's notices, and runs one task or one turn of a node. Returns `false` if there was

@@ -9,6 +9,7 @@ use std::task::{Context, Poll, Wake as _};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+use serf_runtime::hosted::SimulatedStore;
 use serf_runtime::testing::panics::{self, Watch};
 
 use crate::wakers::{Queue, Ready, TaskId, Wakeup};
@@ -114,6 +115,7 @@ impl Executor {
         };
         let role = task.role;
         task.polls += 1;
+        SimulatedStore::note_step();
         task.wakeup.rearm();
         let waker = task.wakeup.lend();
         let polled = guard(&self.panics, || {

@@ -80,6 +80,7 @@ fn sizes(kind: FaultKind) -> RangeInclusive<usize> {
         FaultKind::PartialPartition => 3..=Cluster::MOST,
         FaultKind::Partition | FaultKind::SlowLink | FaultKind::NewMembers => 2..=Cluster::MOST,
         FaultKind::ColdStart => 1..=FaultKind::MOST_COLD,
+        FaultKind::ClusterRestart | FaultKind::ClusterPowerLoss => 1..=FaultKind::MOST_STOPPED,
         _ => 1..=Cluster::MOST,
     }
 }

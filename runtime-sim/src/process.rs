@@ -21,6 +21,9 @@ use crate::disk::Disk;
 use crate::log::messages;
 use crate::wakers::{TaskId, Wakeup};
 
+/// What a repeated sleep of no time takes. It is the resolution of tokio's timers.
+const SHORTEST_SLEEP: Duration = Duration::from_millis(1);
+
 /// The state of a service, once it has started.
 pub(crate) type StateCell = Rc<OnceCell<Box<dyn Any>>>;
 
@@ -67,13 +70,25 @@ pub(crate) struct History {
     /// True while a node that began in a joined cluster has not made its first join.
     pub(crate) skips_join: bool,
     pub(crate) has_asked_to_stop: bool,
+    /// When it has last slept for no time, on the host's clock.
+    yielded_at: Option<Instant>,
     /// Its queries in flight. The scenario may send others.
     pub(crate) queries: BTreeSet<QueryKey>,
 }
 
+/// How the joins of all services have ended.
+#[derive(Debug, Default)]
+pub(crate) struct Joins {
+    /// The nodes whose service has tried one.
+    pub(crate) tried: BTreeSet<usize>,
+    pub(crate) has_any_succeeded: bool,
+}
+
 /// Lends a node to its handles, and reports their commands to the world.
 pub(crate) struct Reporter<'a> {
+    pub(crate) index: usize,
     pub(crate) process: Process<'a>,
+    pub(crate) joins: &'a mut Joins,
     pub(crate) history: &'a mut History,
     pub(crate) disk: Option<&'a mut Disk>,
     /// Set by a command through which the node would have found its peers, had it not begun joined.
@@ -85,6 +100,11 @@ impl Reporter<'_> {
         self.process.observe(What::Submitted { bytes, stored });
         self.process.record(operation);
     }
+
+    fn note_join(&mut self) {
+        self.process.record_own_join();
+        self.joins.tried.insert(self.index);
+    }
 }
 
 impl Owner for Reporter<'_> {
@@ -93,12 +113,23 @@ impl Owner for Reporter<'_> {
     }
 
     fn has_joined(&mut self, seeds: &[SocketAddr]) -> bool {
-        self.process.record_own_join();
+        self.note_join();
         let is_first_join = std::mem::take(&mut self.history.skips_join);
         self.meets_peers |= is_first_join;
-        is_first_join
+        let has_joined = is_first_join
             && !seeds.is_empty()
-            && seeds.iter().all(|seed| self.process.has_joined(*seed))
+            && seeds.iter().all(|seed| self.process.has_joined(*seed));
+        self.joins.has_any_succeeded |= has_joined;
+        has_joined
+    }
+
+    /// One sleep of no time only yields. Time must pass in a loop of them, as it does on a real clock.
+    fn sleep_time(&mut self, duration: Duration) -> Duration {
+        let now = self.process.now();
+        if duration.is_zero() && self.history.yielded_at.replace(now) == Some(now) {
+            return SHORTEST_SLEEP;
+        }
+        duration
     }
 
     fn save_state(&mut self) -> Option<Store> {
@@ -119,6 +150,7 @@ impl Owner for Reporter<'_> {
         match command {
             Accepted::Join { replay: false } => process.record(Operation::Join),
             Accepted::Join { replay: true } => process.record(Operation::JoinReplaying),
+            Accepted::JoinWithoutAddress => self.note_join(),
             Accepted::SetSeeds => {
                 self.meets_peers |= self.history.skips_join;
                 process.record_own_join();

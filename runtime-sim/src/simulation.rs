@@ -86,8 +86,9 @@ impl<S: 'static> Simulation<S> {
     /// Sets how long a service may take to stop. The default is 30 seconds.
     ///
     /// When the scenario makes a node leave or shut down, [`Handle::stop_requested`] completes first. The node then
-    /// works as before, until the service stops it or `run` returns. After this time it is killed. A service that has
-    /// never asked for the request is stopped at once.
+    /// works as before, until the service stops it. The process exits when `run` returns. After this time it is killed,
+    /// which fails the run unless a fault has hindered it. A service that has never asked for the request is stopped
+    /// at once.
     pub fn grace_period(mut self, grace_period: Duration) -> Self {
         self.grace_period = grace_period;
         self
@@ -141,7 +142,8 @@ impl<S: 'static> Simulation<S> {
     ///
     /// - a task panics;
     /// - the service returns an error, unless the simulator has stopped its node or makes it leave;
-    /// - the service starts on no node;
+    /// - the service starts on no node, or tries to join on all and succeeds on none;
+    /// - the service outlasts its [grace period](Self::grace_period);
     /// - a task can never finish, or keeps running without letting time pass;
     /// - the service is seen to use a timer, a task or a thread that does not come from its handle.
     ///
@@ -232,6 +234,7 @@ impl<S: 'static> Simulation<S> {
             None => conclude(&test, self.after_healing, scenario, &mut world),
         };
         let clocks = test.borrow().bridge.clocks();
+        let futile_joins = test.borrow().bridge.futile_joins(&world);
         test.borrow_mut().bridge.kill_all(&mut world);
         drop((entered, test));
 
@@ -239,13 +242,15 @@ impl<S: 'static> Simulation<S> {
             let found = "`start` has not returned on any node, so `run` was never called";
             ended = Err(world.failure("a service starts", found.to_owned()));
         }
+        if let Some(found) = futile_joins {
+            blame(&mut ended, "a service finds its cluster", found, &world);
+        }
         let remains = || foreign::remains(&queue, offspring.as_ref(), &world);
-        if let Some(found) = companion.or_else(remains) {
-            match &mut ended {
-                Ok(()) => ended = Err(world.failure(foreign::EXPECTED, found)),
-                Err(failure) if failure.found.contains(foreign::ADVICE) => {}
-                Err(failure) => failure.found += &format!("; the likely cause: {found}"),
-            }
+        let has_advice = |failure: &Failure| failure.found.contains(foreign::ADVICE);
+        if let Some(found) = companion.or_else(remains)
+            && !ended.as_ref().is_err_and(has_advice)
+        {
+            blame(&mut ended, foreign::EXPECTED, found, &world);
         }
         if is_strict
             && ended.is_ok()
@@ -254,6 +259,14 @@ impl<S: 'static> Simulation<S> {
             ended = Err(world.failure(CONCLUSIVE, found));
         }
         (report, world, ended)
+    }
+}
+
+/// Fails a run for something that was found at its end, or adds that to the failure that it has.
+fn blame(ended: &mut Result<(), Failure>, expected: &str, found: String, world: &World) {
+    match ended {
+        Ok(()) => *ended = Err(world.failure(expected, found)),
+        Err(failure) => failure.found += &format!("; the likely cause: {found}"),
     }
 }
 

@@ -92,6 +92,18 @@ impl Bridge {
         }
     }
 
+    /// Returns why the nodes would never have formed their cluster, if only the scenario has made them one.
+    pub(crate) fn futile_joins(&self, world: &World) -> Option<String> {
+        let have_all_tried = world.len() > 1 && self.joins.tried.len() == world.len();
+        (have_all_tried && !self.joins.has_any_succeeded).then(|| {
+            format!(
+                "every service has tried to join, and no join has succeeded. Check the seeds: nodes \
+                 have names such as '{}'",
+                world.name(0)
+            )
+        })
+    }
+
     /// Stops every node's handle, and fails the run unless all tasks then end. The world cannot continue.
     ///
     /// A task that waits for another looks like one that waits for work, until there can be no more work.
@@ -99,6 +111,9 @@ impl Bridge {
         self.progress.reset();
         for node in Vec::from_iter(self.instances.keys().copied()) {
             self.stop(node, world);
+            if let Some(disk) = &self.instances[&node].disk {
+                disk.stop_waiting();
+            }
         }
         while self.step(world) {}
         if let Some((id, role)) = self.executor.newest() {

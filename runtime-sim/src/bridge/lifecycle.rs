@@ -1,19 +1,16 @@
-//! The life of a service: its start, its grace period, and its end in order or by a crash.
+//! The life of a service: its start, the end of its node, and the end of its process.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::task::Waker;
 
 use serf_runtime::hosted::Hosted;
-use serf_sim::{State, World};
+use serf_sim::World;
 
 use super::Bridge;
 use crate::disk::Disk;
 use crate::executor::Role;
 use crate::log::timeline;
 use crate::process::{Service, StateCell};
-use crate::wakers::TaskId;
-
-/// The default of Kubernetes.
-pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 impl Bridge {
     pub(super) fn start(&mut self, node: usize, joined: bool, world: &mut World) {
@@ -33,11 +30,13 @@ impl Bridge {
         let state = StateCell::default();
         let future = (self.launch)(handle.clone(), state.clone());
         let task = self.executor.spawn(Some(node), Role::Service, future);
-        let disk = Disk::open(&mut world.process(node), self.saved.remove(&node));
+        let saved = self.saved.remove(&node);
+        let seed = world.seed().rotate_left(32) ^ self.runs;
         let instance = self.install(node, hosted, clocks);
+        let on_flush = Waker::from(Arc::clone(&instance.wakeup));
+        instance.disk = Disk::open(&mut world.process(node), saved, on_flush, seed);
         instance.service = Some(Service { handle, state });
         instance.main_task = Some(task);
-        instance.disk = disk;
         instance.history.skips_join = joined;
         // As after `bind`, the service runs until its first wait before the node emits any event.
         self.poll(task, world);
@@ -46,58 +45,12 @@ impl Bridge {
         }
     }
 
-    /// Begins the grace period. A service that has never asked for a request to stop gets none.
-    pub(super) fn request_stop(&mut self, node: usize, world: &mut World) {
-        timeline::add("was asked to stop");
-        let service = self
-            .instances
-            .get(&node)
-            .and_then(|instance| instance.service.as_ref());
-        let Some(Service { handle, .. }) = service else {
-            return world.proceed_with_stop(node);
-        };
-        let is_handled = Hosted::handles_stop_requests(handle);
-        // Otherwise a paused node misses its leave, and must not find the request later.
-        if is_handled || world.state(node) != State::Paused {
-            handle.request_stop();
-        }
-        if is_handled && self.executor.has_tasks(node) {
-            self.grace_ends
-                .entry(node)
-                .or_insert(world.now() + self.grace_period);
-        } else {
-            world.proceed_with_stop(node);
-        }
-    }
-
-    /// Ends the grace period if the service has just returned, or has no task left.
-    pub(super) fn check_hand_off(&mut self, node: usize, polled: TaskId, world: &mut World) {
-        if !self.grace_ends.contains_key(&node) || self.executor.is_running(polled) {
-            return;
-        }
-        if self.instances[&node].main_task == Some(polled) || !self.executor.has_tasks(node) {
-            self.grace_ends.remove(&node);
-            world.proceed_with_stop(node);
-        }
-    }
-
-    /// Kills the processes whose grace period is over.
-    pub(super) fn enforce_grace_periods(&mut self, world: &mut World) {
-        self.grace_ends.retain(|&node, end| {
-            let is_over = *end <= world.now();
-            if is_over {
-                timeline::enter(Some(node), world);
-                timeline::add("has used up its grace period");
-                world.crash(node);
-            }
-            !is_over
-        });
-    }
-
     /// Ends a node's calls and subscriptions. Its tasks go on, so that they can finish.
     pub(super) fn stop(&mut self, node: usize, world: &mut World) {
         timeline::enter(Some(node), world);
-        self.grace_ends.remove(&node);
+        if !self.is_in_run(node) {
+            self.stop_requests.remove(&node);
+        }
         self.resume(node);
         let Some(instance) = self.instances.get_mut(&node) else {
             return;
@@ -105,22 +58,42 @@ impl Bridge {
         if let Some(hosted) = instance.hosted.take() {
             timeline::add("stopped");
             hosted.stop(world.process(node).node());
+            if let Some(disk) = &mut instance.disk {
+                disk.complete(&mut world.process(node));
+            }
         }
         let service = instance.service.take();
-        if let Err(panic) = self.executor.guard(|| drop(service)) {
+        self.drop_in_order(node, service, world);
+    }
+
+    /// Ends a process whose `main` has returned. Its other tasks are dropped, and nothing is done in its place.
+    pub(super) fn exit(&mut self, node: usize, world: &mut World) {
+        timeline::add("exited");
+        if let Some(instance) = self.instances.get_mut(&node) {
+            // A destructor may block on a call to its node, which must then fail.
+            let parts = (instance.hosted.take(), instance.service.take());
+            self.drop_in_order(node, parts, world);
+        }
+        while let Some(future) = self.executor.remove_task(node) {
+            self.drop_in_order(node, future, world);
+        }
+        self.kill(node, world);
+        world.process(node).exit();
+    }
+
+    /// Drops a part of a process that was not killed, so that a panic counts.
+    fn drop_in_order<T>(&self, node: usize, part: T, world: &mut World) {
+        if let Err(panic) = self.executor.guard(|| drop(part)) {
             self.report(Some(node), Role::Service, panic, world);
         }
     }
 
     /// Drops a node's tasks and state. Its node and its disk are out of their reach by then.
     pub(super) fn kill(&mut self, node: usize, world: &mut World) {
-        self.grace_ends.remove(&node);
+        self.stop_requests.remove(&node);
         let mut instance = self.instances.remove(&node);
-        if let Some(instance) = &mut instance
-            && let Some(disk) = instance.disk.take()
-        {
-            let contents = disk.close(&world.process(node), instance.hosted.is_none());
-            self.saved.insert(node, contents);
+        if let Some(disk) = instance.as_mut().and_then(|it| it.disk.take()) {
+            self.saved.insert(node, disk.close(&world.process(node)));
         }
         // A destructor may block on a call to its node, which must then fail.
         timeline::discard(instance.as_mut().and_then(|it| it.hosted.take()));

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 use std::task::{Context, Wake as _, Waker};
 
-use serf_runtime::hosted::Owner as _;
+use serf_runtime::hosted::{Hosted, Owner as _};
 use serf_runtime::testing::record_step;
-use serf_sim::{Action, Instant, State, World};
+use serf_sim::{Action, Instant, Outcome, State, World};
 
 use super::{Bridge, ExternalIo};
 use crate::executor::Role;
@@ -36,6 +36,10 @@ impl Bridge {
             }
             Action::Answer { query, .. } if !instance.history.queries.contains(query) => return,
             Action::QueryEnded { query, .. } => drop(instance.history.queries.remove(query)),
+            Action::Done {
+                outcome: Outcome::Join { contacted, .. },
+                ..
+            } => self.joins.has_any_succeeded |= !contacted.is_empty(),
             _ => {}
         }
         let mut process = world.process(node);
@@ -61,27 +65,29 @@ impl Bridge {
         };
         // The last exchange has seen whatever woke the node during its turn.
         instance.wakeup.rearm();
-        if world.state(node) != State::Running {
+        let is_running = world.state(node) == State::Running;
+        if instance.hosted.is_some() && !is_running {
             return;
         }
-        let Some(hosted) = &mut instance.hosted else {
-            return;
-        };
-        if hosted.is_stopping() {
+        if instance.hosted.as_ref().is_some_and(Hosted::is_stopping) {
             instance.history.has_asked_to_stop = true;
             self.stop(node, world);
             world.shut_down(node);
             return self.take_notices(world);
         }
         let mut process = world.process(node);
-        let timer = process.node().and_then(|running| hosted.settle(running));
+        // The tasks of a node that has stopped can still flush.
+        let timer = instance.hosted.as_mut().and_then(|hosted| {
+            let timer = hosted.settle(process.node()?);
+            process.watch(hosted.needs_every_turn());
+            timer
+        });
         let commit = instance.disk.as_mut().and_then(|disk| {
             disk.sync(&mut process);
             disk.deadline(process.now())
         });
         let deadline = timer.into_iter().chain(commit).min();
         let deadline = deadline.map(|local| process.world_time(local));
-        process.watch(hosted.needs_every_turn());
         record_turn(node, deadline, world);
         if instance.deadline != deadline {
             instance.deadline = deadline;
@@ -109,7 +115,9 @@ impl Bridge {
         // A task of the test may read them next.
         instance.clocks.sync(&world.process(node));
         let mut reporter = Reporter {
+            index: node,
             process: world.process(node),
+            joins: &mut self.joins,
             history: &mut instance.history,
             disk: instance.disk.as_mut(),
             meets_peers: false,

@@ -74,6 +74,7 @@ pub(crate) fn command(command: Accepted<'_>) {
         }
         Accepted::SetTags { .. } => did(format_args!("changed its tags"), &[]),
         Accepted::Join { .. } => did(format_args!("began to join"), &[]),
+        Accepted::JoinWithoutAddress => did(format_args!("found no address for its seeds"), &[]),
         Accepted::Leave => did(format_args!("began to leave"), &[]),
         Accepted::ForceLeave { member } => did(format_args!("forced {member} to leave"), &[]),
         _ => {}

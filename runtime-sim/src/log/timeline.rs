@@ -133,8 +133,13 @@ pub(crate) fn add(text: impl fmt::Display) {
 
 /// Frees a part of a killed process. Its destructors would not have run, so their panics and lines do not count.
 pub(crate) fn discard<T>(value: T) {
+    as_crash(|| panics::discard(value));
+}
+
+/// Runs a part of a crash, whose lines do not count.
+pub(crate) fn as_crash(run: impl FnOnce()) {
     let was_crashing = IS_CRASHING.replace(true);
-    panics::discard(value);
+    run();
     IS_CRASHING.set(was_crashing);
 }
 

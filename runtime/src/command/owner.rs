@@ -28,6 +28,12 @@ pub trait Owner {
         None
     }
 
+    /// Returns how long a sleep of `duration` lasts.
+    #[cfg(feature = "internal")]
+    fn sleep_time(&mut self, duration: std::time::Duration) -> std::time::Duration {
+        duration
+    }
+
     /// Reports the content of a request that the node has accepted.
     #[cfg(feature = "internal")]
     fn requested(&mut self, _id: CommandId, _to: &str, _payload: &[u8]) {}
@@ -91,4 +97,6 @@ pub enum Accepted<'a> {
     StateDefaults {
         bytes: usize,
     },
+    /// A join that has failed without the node, because no seed has an address.
+    JoinWithoutAddress,
 }

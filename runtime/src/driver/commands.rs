@@ -72,7 +72,11 @@ impl Dispatcher {
             }
             Kind::Refusal(peer, reply) => reply.send(self.refusals.remove(&peer)),
             Kind::Rejection(seed, reply) => reply.send(self.rejections.of_seed(seed, node)),
-            Kind::Pause(pause, reply) => self.sleepers.set(now, pause, reply),
+            Kind::Pause(pause, reply) => {
+                #[cfg(feature = "internal")]
+                let pause = owner.sleep_time(pause);
+                self.sleepers.set(now, pause, reply);
+            }
 
             Kind::KeyringSaved(changes, failure) => {
                 node.keyring_saved(changes, failure.as_deref(), now);

@@ -10,6 +10,7 @@ use super::Handle;
 use super::join_options::{JoinOptions, Retry};
 use crate::api::address::{Address, Host};
 use crate::api::error::{CallError, JoinError, SeedFailure, SeedFailureReason, Stopped};
+use crate::command::owner::Accepted;
 use crate::command::{Call, Kind, Reach, SeedList};
 use crate::driver::log::span;
 use crate::platform::resolver::Resolving;
@@ -201,6 +202,8 @@ impl Handle {
         let (mut targets, mut failed) = futures_lite::future::or(resolving, stopped).await?;
         failed.extend(self.out_of_reach(&mut targets));
         if targets.is_empty() && !failed.is_empty() {
+            // A simulator must not make up for this join. If the node has stopped, the seeds are still to blame.
+            let _ = self.submit(Accepted::JoinWithoutAddress, |_, _| ()).await;
             return Err(JoinError::Unreachable(failed));
         }
         let addrs = targets.iter().map(|(addr, _)| *addr).collect();

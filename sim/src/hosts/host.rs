@@ -17,6 +17,7 @@ use super::holds::Holds;
 use super::rejoin::Rejoin;
 use super::seeds::SeedList;
 use super::sockets::Held;
+use super::tenant::Tenant;
 use crate::engine::Engine;
 use crate::engine::event::{Occurrence, Op};
 use crate::network::packet::{DEFAULT_RECEIVE_BUFFER, buffer_size};
@@ -128,6 +129,7 @@ pub(crate) struct Host {
     pub(crate) seeds: Option<Box<SeedList>>,
     /// Whether its application has ever joined or configured seeds.
     pub(crate) joins_itself: bool,
+    pub(crate) tenant: Tenant,
     /// Datagrams of the current process to an address of another IP version.
     pub(crate) send_errors: u64,
     /// The snapshot, if the node keeps one.
@@ -189,6 +191,7 @@ impl Host {
             rejoin: Rejoin::default(),
             seeds: None,
             joins_itself: false,
+            tenant: Tenant::default(),
             send_errors: 0,
             watched: false,
             leaving: false,

@@ -4,6 +4,7 @@
 //! - `alarm`, `clock`, `disk`, `usage`: its timer, clock, snapshot and traffic counters
 //! - `holds`: how long faults have kept its inputs waiting
 //! - `sockets`, `forge`: its datagrams and streams; forged datagrams in its name
+//! - `tenant`: the application beside its node
 //! - `directory`: which host has which address and name
 //! - `clusters`: which nodes have joined each other
 //! - `seeds`, `rejoin`: its configured seeds; the joins that an operator makes without them
@@ -20,6 +21,7 @@ mod process;
 mod rejoin;
 mod seeds;
 mod sockets;
+mod tenant;
 mod usage;
 
 use std::ops::{Deref, DerefMut};

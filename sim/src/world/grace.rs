@@ -3,8 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+#[cfg(feature = "internal")]
+use serf_core::Instant;
+
 use super::World;
 use super::hosting::Notice;
+#[cfg(feature = "internal")]
+use super::hosting::Process;
 use crate::engine::event::Op;
 
 #[derive(Debug, Default)]
@@ -106,5 +111,44 @@ impl World {
             // A paused node cannot leave, and goes on.
             self.end_grace(node);
         }
+    }
+}
+
+#[cfg(feature = "internal")]
+impl Process<'_> {
+    /// Lets the process outlive its node. A restart then waits until it [exits](Self::exit) or is killed.
+    pub fn linger(&mut self) {
+        self.world.hosts[self.node].tenant.lingers = true;
+    }
+
+    /// Ends the process. If its node still runs, that neither leaves nor completes its files.
+    pub fn exit(&mut self) {
+        let Self { world, node } = self;
+        world.hosts[*node].tenant.lingers = false;
+        if world.hosts[*node].is_up() {
+            world.kill(*node);
+            world.notify_end(*node, Notice::Stopped);
+        } else {
+            world.end_grace(*node);
+        }
+    }
+
+    /// Returns `true` if, at some time after `since`, a fault can have kept the process from finishing its work.
+    #[must_use]
+    pub fn was_hindered(&self, since: Instant) -> bool {
+        let world = &*self.world;
+        let network = &world.network;
+        let is_troubled = |node: usize| {
+            let host = &world.hosts[node];
+            let was_down = host.starts > 0 && (!host.is_up() || host.started > since);
+            // Otherwise the processes that hang together would excuse each other.
+            was_down && !world.grace.stopping.contains_key(&node)
+                || host.holds.after(since, world.now()).next().is_some()
+                || host.tenant.disk_full_until > since
+                || host.queue_full_until > Some(since)
+        };
+        network.disturbed.max(network.busy_until()) > since
+            || !network.is_usable(&world.params)
+            || (0..world.len()).any(is_troubled)
     }
 }

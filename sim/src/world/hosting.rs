@@ -139,7 +139,7 @@ impl World {
     }
 
     /// Runs the application if it is due.
-    pub(super) fn run_application(&mut self) {
+    pub(crate) fn run_application(&mut self) {
         if let Some(application) = self.hosting.application
             && self.hosting.deadline <= self.now()
         {
@@ -152,8 +152,8 @@ impl World {
 
 /// The process of one node, as its application sees it.
 pub struct Process<'a> {
-    world: &'a mut World,
-    node: usize,
+    pub(super) world: &'a mut World,
+    pub(super) node: usize,
 }
 
 impl Process<'_> {
@@ -236,7 +236,9 @@ impl Process<'_> {
 
     /// Reports that the application finds its cluster by itself. After a restart it then gets no help.
     pub fn record_own_join(&mut self) {
-        self.world.hosts[self.node].joins_itself = true;
+        let host = &mut self.world.hosts[self.node];
+        host.joins_itself = true;
+        host.rejoin.seeds.clear();
     }
 
     /// Sets whether each drain of the node leaves a notice.
@@ -283,8 +285,7 @@ impl Process<'_> {
     /// Returns `true` while nothing can be saved.
     #[must_use]
     pub fn is_disk_full(&self) -> bool {
-        let disk = self.world.hosts[self.node].disk.as_ref();
-        disk.is_some_and(|disk| disk.full)
+        self.world.hosts[self.node].tenant.disk_full_until == Instant::FAR_FUTURE
     }
 
     /// Saves the node's key-value state now. Returns `false` if that is not possible.

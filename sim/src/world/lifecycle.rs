@@ -71,9 +71,13 @@ impl World {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn crash(&mut self, node: usize) {
+        let lingers = std::mem::take(&mut self.hosts[node].tenant.lingers);
         if self.hosts[node].is_up() {
             self.network.faults.crashes += 1;
             self.kill(node);
+            self.notify_end(node, Notice::Crashed);
+        } else if lingers {
+            self.end_grace(node);
             self.notify_end(node, Notice::Crashed);
         }
     }
@@ -89,7 +93,7 @@ impl World {
         }
     }
 
-    fn kill(&mut self, node: usize) {
+    pub(super) fn kill(&mut self, node: usize) {
         self.record_operation(node, Operation::Crash);
         self.hosts.prepare_crash(node, &self.directory);
         self.stop(node, State::Down);
@@ -111,7 +115,9 @@ impl World {
         self.directory.release_name(&self.hosts, node);
         self.observers.views_changed = true;
         self.observers.truth_changed = true;
-        self.end_grace(node);
+        if !self.hosts[node].tenant.lingers {
+            self.end_grace(node);
+        }
         if let (Some(replay), State::Left) = (self.hosts[node].rejoin.after_leave.take(), state) {
             // The new process starts after the old one has ended.
             let after = Duration::from_nanos(self.network.min_latency());
@@ -246,7 +252,13 @@ impl World {
     /// Joins through `seeds`, or through any live peer if none of them answers.
     fn rejoin(&mut self, node: usize, seeds: Vec<usize>, replay: bool) {
         self.hosts[node].rejoin.any_peer = true;
-        self.apply(Op::join(node, seeds, replay));
+        let join = Op::join(node, seeds, replay);
+        if self.hosts.has_application {
+            // The application runs first, and may turn out to join by itself.
+            self.schedule(Duration::ZERO, join);
+        } else {
+            self.apply(join);
+        }
     }
 
     /// Schedules the retry of a join that reached no seed, if one is planned.

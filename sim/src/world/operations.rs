@@ -200,6 +200,9 @@ impl World {
             Op::Resume(node) => self.resume(node),
             Op::Block(node) => self.block(node),
             Op::Unblock(node) => self.unblock(node),
+            // The join that comes with a start is the application's business, if it ever joins.
+            Op::Join { node, .. }
+                if self.hosts[node].joins_itself && self.hosts[node].started == self.now() => {}
             Op::Join {
                 node,
                 seeds,

@@ -1,7 +1,7 @@
 //! Adding hosts, and configuring them for their next start.
 
 use serf_core::wire::label::Label;
-use serf_core::{Name, Node, Params, Tags, Versions};
+use serf_core::{Instant, Name, Node, Params, Tags, Versions};
 
 use super::World;
 use crate::hosts::Memory;
@@ -56,6 +56,11 @@ impl World {
     /// Sets whether the disk of a node that [keeps a snapshot](World::keep_snapshot) is full. Nothing
     /// is saved meanwhile, so a restart finds an old snapshot.
     pub fn set_disk_full(&mut self, node: usize, full: bool) {
+        self.hosts[node].tenant.disk_full_until = if full {
+            Instant::FAR_FUTURE
+        } else {
+            self.now()
+        };
         if let Some(disk) = &mut self.hosts[node].disk {
             self.network.faults.full_disks += u64::from(full);
             disk.full = full;

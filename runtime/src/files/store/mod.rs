@@ -78,8 +78,9 @@ struct Shared {
     /// The same for every path to the file.
     identity: PathBuf,
     writing: Writing,
-    /// Whether a simulator commits the writes that are not flushed.
-    is_simulated: bool,
+    /// Set if a simulator makes the commits.
+    #[cfg(feature = "internal")]
+    simulator: Option<simulated::Committer>,
     writer: Arc<Writer>,
     checkpoints: Mutex<Option<Sender<Checkpoint>>>,
 }
@@ -156,7 +157,8 @@ impl Store {
             beside: beside.to_owned(),
             identity,
             writing,
-            is_simulated: false,
+            #[cfg(feature = "internal")]
+            simulator: None,
             writer,
             checkpoints: Mutex::default(),
         });
@@ -188,9 +190,11 @@ impl Store {
     pub fn write(&self, transaction: Transaction) {
         if !transaction.is_empty() {
             self.0.writer.push(transaction);
-            if !self.0.is_simulated {
-                self.commit_inline();
+            #[cfg(feature = "internal")]
+            if self.0.simulator.is_some() {
+                return;
             }
+            self.commit_inline();
         }
     }
 
@@ -200,6 +204,12 @@ impl Store {
     /// Fails if the commit does. The writes are still retried.
     pub async fn flush(&self) -> Result<(), FileError> {
         let outcome = self.0.writer.request_commit();
+        #[cfg(feature = "internal")]
+        if let Some(simulator) = &self.0.simulator
+            && !simulator.takes_flush().await
+        {
+            self.0.writer.commit();
+        }
         self.commit_inline();
         let outcome = outcome.recv().await;
         outcome.expect("the writer answers while the store is open")

@@ -1,9 +1,13 @@
 //! A store whose file is in memory, on the disk of a simulated host.
 
+use std::cell::Cell;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::task::Waker;
 use std::time::Duration;
+
+use futures_lite::future::yield_now;
 
 use super::disk::Disk;
 use super::log::Log;
@@ -11,6 +15,37 @@ use super::writer::{COMMIT_DELAY, Writer};
 use super::{Shared, Store};
 use crate::files::Writing;
 use crate::threads::lock;
+
+/// How often a flush is polled within one step of the simulator before its caller counts as blocking.
+const BLOCKING_POLLS: usize = 64;
+
+thread_local! {
+    /// The number of steps that the simulators of this thread have taken.
+    static STEPS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// How a store asks its simulator for a commit. It has no waker once it is closed.
+#[derive(Debug)]
+pub(super) struct Committer(Mutex<Option<Waker>>);
+
+impl Committer {
+    /// Announces a flush. Returns `false` if the simulator cannot answer it: the store is closed, or the caller is
+    /// in `block_on`, and so keeps the simulator from running.
+    pub(super) async fn takes_flush(&self) -> bool {
+        let Some(waker) = lock(&self.0).clone() else {
+            return false;
+        };
+        waker.wake();
+        let step = STEPS.get();
+        for _ in 0..BLOCKING_POLLS {
+            yield_now().await;
+            if STEPS.get() != step {
+                return true;
+            }
+        }
+        false
+    }
+}
 
 /// The simulator's side of a [`Store`]. It takes the place of the thread that commits.
 #[derive(Debug)]
@@ -29,9 +64,10 @@ impl SimulatedStore {
     /// How long a write that is not flushed waits for its commit.
     pub const COMMIT_DELAY: Duration = COMMIT_DELAY;
 
-    /// Opens a store from the [contents](Self::contents) of an earlier one, or a new one from no bytes.
+    /// Opens a store from the [contents](Self::contents) of an earlier one, or a new one from no bytes. Each flush
+    /// wakes `on_flush`, and waits for the next [commit](Self::commit).
     #[must_use]
-    pub fn open(bytes: Vec<u8>) -> Self {
+    pub fn open(bytes: Vec<u8>, on_flush: Waker) -> Self {
         let file = Arc::new(Mutex::new(File {
             bytes,
             is_disk_full: false,
@@ -42,8 +78,8 @@ impl SimulatedStore {
         let store = Store(Arc::new(Shared {
             beside: path.with_extension(""),
             identity: path.clone(),
-            writing: Writing::Inline,
-            is_simulated: true,
+            writing: Writing::Background,
+            simulator: Some(Committer(Mutex::new(Some(on_flush)))),
             writer: Arc::new(Writer::new(path, log)),
             checkpoints: Mutex::default(),
         }));
@@ -67,6 +103,27 @@ impl SimulatedStore {
         self.store.0.writer.has_pending()
     }
 
+    /// Returns `true` if a flush waits for the next commit.
+    #[must_use]
+    pub fn is_awaited(&self) -> bool {
+        self.store.0.writer.is_awaited()
+    }
+
+    /// Reports that the simulator has control. Call this before each poll of a task.
+    pub fn note_step() {
+        STEPS.set(STEPS.get() + 1);
+    }
+
+    /// Lets the present flush and all later ones commit at once.
+    pub fn close(&self) {
+        if let Some(Committer(waker)) = &self.store.0.simulator {
+            lock(waker).take();
+        }
+        if self.is_awaited() {
+            self.commit();
+        }
+    }
+
     /// Commits the pending writes, unless the disk is full.
     pub fn commit(&self) {
         self.store.0.writer.commit();
@@ -79,7 +136,7 @@ impl SimulatedStore {
     }
 }
 
-/// No simulated time passes during a commit, so no fault can come between a write and its sync.
+/// A commit is atomic, and happens when its time is over.
 #[derive(Debug)]
 struct Memory(Arc<Mutex<File>>);
 

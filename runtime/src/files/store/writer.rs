@@ -104,6 +104,11 @@ impl Writer {
         !lock(&self.state).pending.is_empty()
     }
 
+    #[cfg(feature = "internal")]
+    pub(super) fn is_awaited(&self) -> bool {
+        !lock(&self.state).waiters.is_empty()
+    }
+
     /// Returns the channel that gets the outcome of the next commit.
     pub(super) fn request_commit(&self) -> Receiver<Result<(), FileError>> {
         let (waiter, outcome) = async_channel::bounded(1);

@@ -59,11 +59,23 @@ pub enum FaultKind {
     ColdStart,
     /// Some of the last nodes start and join later.
     NewMembers,
+    /// Disks are full, so that writes to them fail.
+    FullDisk,
+    /// Processes are killed, and restart with their disks at new addresses.
+    NewAddress,
+    /// All services are asked to stop, at once or group by group, and restart with their disks. Only in clusters of up
+    /// to 1,000 nodes.
+    ClusterRestart,
+    /// All hosts lose power at once, and restart with their disks. Only in clusters of up to 1,000 nodes.
+    ClusterPowerLoss,
 }
 
 impl FaultKind {
     /// The largest cluster that starts cold. The joins take quadratic time.
     pub const MOST_COLD: usize = 200;
+
+    /// The largest cluster that one fault stops as a whole. Its return takes quadratic time.
+    pub const MOST_STOPPED: usize = 1_000;
 
     /// All kinds.
     pub const ALL: &[Self] = &[
@@ -81,6 +93,10 @@ impl FaultKind {
         Self::ClockDrift,
         Self::ColdStart,
         Self::NewMembers,
+        Self::FullDisk,
+        Self::NewAddress,
+        Self::ClusterRestart,
+        Self::ClusterPowerLoss,
     ];
 }
 
@@ -129,7 +145,7 @@ impl Model {
         for _ in 0..16 {
             for _ in model.faults.len()..count {
                 let kind = draw.pick(&weighted);
-                model.faults.extend(draw.service_fault(kind, millis));
+                model.faults.extend(draw.service_fault(kind, millis, nodes));
             }
             model.faults.sort_by_key(|fault| fault.at);
             model.remove_ineffective();
@@ -143,7 +159,8 @@ impl Model {
 
 impl Draw {
     /// Draws a fault that ends within `millis`, unless this kind does not fit the cluster or concerns its start.
-    fn service_fault(&mut self, kind: FaultKind, millis: u64) -> Option<Fault> {
+    /// `size` includes the nodes that start late.
+    fn service_fault(&mut self, kind: FaultKind, millis: u64, size: usize) -> Option<Fault> {
         let at = self.below(millis - SHORTEST);
         let lasts = self
             .span(SHORTEST, LONGEST)
@@ -213,6 +230,20 @@ impl Draw {
                 let ppm = self.pick(&[-10_000, 10_000]);
                 fault.drift = Some(Drift { nodes, ppm });
             }
+            FaultKind::FullDisk => fault.full_disk = Some(Affected { nodes }),
+            FaultKind::NewAddress => fault.relocate = Some(Affected { nodes }),
+            FaultKind::ClusterRestart => {
+                let nodes = self.founders(size)?;
+                fault.restart = Some(Restart {
+                    shutdown: true,
+                    back: Back::Snapshot,
+                    ..self.in_groups(nodes, lasts)
+                });
+            }
+            FaultKind::ClusterPowerLoss => {
+                let nodes = self.founders(size)?;
+                fault.power_off = Some(Affected { nodes });
+            }
             FaultKind::ColdStart | FaultKind::NewMembers => return None,
         }
         fault.lasts = fault.restart.is_none().then_some(Span(lasts));
@@ -233,6 +264,16 @@ impl Draw {
     fn few(&mut self) -> Nodes {
         let mut pool = Vec::from_iter(0..self.nodes);
         self.take_from(&mut pool, self.nodes.div_ceil(3).min(MOST_NODES))
+    }
+
+    /// Returns all nodes but those that start late, unless they are too many to stop.
+    fn founders(&self, size: usize) -> Option<Nodes> {
+        let nodes = if self.nodes == size {
+            Nodes::All
+        } else {
+            Nodes::range(0, self.nodes)
+        };
+        (size <= FaultKind::MOST_STOPPED).then_some(nodes)
     }
 
     /// Draws a partition. A partial one leaves at least one node that reaches both sides.

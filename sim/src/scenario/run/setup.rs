@@ -139,11 +139,11 @@ impl Model {
         if self.cluster.knows_itself() {
             return;
         }
-        let joining = Vec::from_iter(
-            world
-                .running()
-                .filter(|&it| world.hosts.first_peer(it) < it),
-        );
+        // An application that joins by itself gets no help.
+        world.run_application();
+        let needs_help =
+            |&it: &usize| world.hosts.first_peer(it) < it && !world.hosts[it].joins_itself;
+        let joining = Vec::from_iter(world.running().filter(needs_help));
         for (nth, node) in (1..).zip(joining) {
             let join = Op::join(node, vec![world.hosts.first_peer(node)], false);
             world.schedule(Duration::from_millis(nth), join);

@@ -50,7 +50,8 @@ const SHUTDOWN: &str = "{ at = '10s', restart = { nodes = 1, down = '5s', shutdo
 fn a_graceful_restart_waits_for_the_hand_over_until_the_grace_period_ends() {
     assert_eq!(restart(SHUTDOWN, 1), (15, true));
     assert_eq!(restart(SHUTDOWN, 12), (22, true));
-    assert_eq!(restart(SHUTDOWN, 25), (30, false));
+    let hindered = format!("{SHUTDOWN}, {{ at = '11s', for = '9s', partition.side = 1 }}");
+    assert_eq!(restart(&hindered, 25), (30, false));
     assert_eq!(
         restart("{ at = '10s', for = '15s', leave.nodes = 1 }", 1),
         (25, true)

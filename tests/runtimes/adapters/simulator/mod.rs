@@ -6,6 +6,7 @@ mod faults;
 mod foreign;
 mod life;
 mod like_tokio;
+mod no_help;
 mod overload;
 mod planted_bug;
 mod runs;
