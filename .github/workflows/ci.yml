@@ -62,6 +62,7 @@ jobs:
       - run: .ci/run partition scale
       - run: .ci/run outside
       - run: .ci/run alone
+      - run: .ci/run services
       - run: tests/standalone/lints/run
 
   faults:

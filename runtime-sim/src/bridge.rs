@@ -7,15 +7,16 @@ mod failures;
 mod grace;
 mod introductions;
 mod lifecycle;
+mod runtimes;
 mod turn;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::future::ready;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, PoisonError, Weak};
 use std::task::Wake as _;
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ use serf_sim::{Action, Instant, State, World};
 use self::failures::Progress;
 pub(crate) use self::grace::GRACE_PERIOD;
 use self::introductions::Introductions;
+pub(crate) use self::runtimes::{Names, Runtimes};
 use crate::executor::{Executor, LocalFuture};
 use crate::log::timeline;
 use crate::process::{History, HostClocks, Instance, Joins, Service, StateCell};
@@ -47,6 +49,8 @@ pub(crate) struct ExternalIo {
 pub(crate) struct Bridge {
     /// Declared first, so that tasks are dropped before their nodes.
     pub(crate) executor: Executor,
+    /// If there are any, they run the services, and the executor runs only the test.
+    pub(crate) runtimes: Option<Box<dyn Runtimes>>,
     launch: Launch,
     /// By node index.
     instances: BTreeMap<usize, Instance>,
@@ -56,7 +60,7 @@ pub(crate) struct Bridge {
     timers: BinaryHeap<Reverse<(Instant, usize)>>,
     /// The simulated time in nanoseconds, for the handles.
     now: Arc<AtomicU64>,
-    names: Arc<Mutex<BTreeMap<String, IpAddr>>>,
+    names: Names,
     views: ViewPool,
     progress: Progress,
     introductions: Introductions,
@@ -74,6 +78,7 @@ impl Bridge {
     pub(crate) fn new(seed: u64, launch: Launch) -> Self {
         Self {
             executor: Executor::new(seed),
+            runtimes: None,
             launch,
             instances: BTreeMap::new(),
             runs: 0,
@@ -98,6 +103,9 @@ impl Bridge {
         if self.now.swap(now.as_nanos(), Relaxed) != now.as_nanos() {
             self.progress.reset();
         }
+        if let Some(runtimes) = &mut self.runtimes {
+            runtimes.advance(now);
+        }
         while let Some(&Reverse((at, node))) = self.timers.peek()
             && at <= now
         {
@@ -121,19 +129,27 @@ impl Bridge {
             .stop_requests
             .values()
             .map(|at| *at + self.grace_period);
-        kills.fold(timer, Instant::min)
+        let ticks = self.runtimes.as_ref().map(|it| it.deadline());
+        kills.chain(ticks).fold(timer, Instant::min)
     }
 
     /// Takes the world's notices, and runs one task or one turn of a node. Returns `false` if there was
     /// none, or the run has failed.
     pub(crate) fn step(&mut self, world: &mut World) -> bool {
         self.take_notices(world);
+        self.take_packets(world);
         if world.has_failed() {
             return false;
         }
         match self.executor.next() {
             Some(Ready::Task(id)) => self.poll(id, world),
-            Some(Ready::Node(node)) => self.turn(node, world),
+            Some(Ready::Node(node)) => {
+                self.turn(node, world);
+                if let Some(runtimes) = &self.runtimes {
+                    runtimes.notice_wake_ups(node);
+                }
+            }
+            Some(Ready::Runtime(node)) => self.run_runtime(node, world),
             None => return self.introduce_next(world),
         }
         self.check_progress(world);
@@ -247,6 +263,9 @@ impl Bridge {
     }
 
     fn resume(&mut self, node: usize) {
+        if let Some(runtimes) = &self.runtimes {
+            runtimes.resume(node);
+        }
         if let Some(instance) = self.instances.get_mut(&node) {
             instance.wakeup.wake_by_ref();
             for id in instance.parked.drain(..) {

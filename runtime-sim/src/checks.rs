@@ -189,6 +189,7 @@ impl<S: 'static> Program for Test<S> {
         for node in 0..world.len() {
             self.bridge.register(node, world);
         }
+        self.bridge.prepare_runtimes(world);
     }
 
     fn run(&mut self, world: &mut World) -> Instant {

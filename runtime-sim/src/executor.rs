@@ -42,6 +42,12 @@ pub(crate) enum Trouble {
     Panic(String),
     /// It is pending, and no waker is left.
     Abandoned,
+    /// Its runtime never becomes idle.
+    #[cfg(feature = "tokio")]
+    Busy,
+    /// What it does outside of the simulator's control.
+    #[cfg(feature = "tokio")]
+    Foreign(&'static str),
 }
 
 struct Task {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serf_runtime::Name;
 use serf_sim::scenario::{Report, Trial};
 
 use crate::log::timeline::Timeline;
@@ -28,7 +29,20 @@ pub(crate) fn details(scenario: &Trial, report: &Report, timeline: &Timeline) ->
             text += &format!("\n{line}");
         }
     }
+    if let Some((name, lines)) = traffic_behind(report, timeline) {
+        text += &format!("\nLast traffic of {name}:\n{}", lines.join("\n"));
+    }
     text
+}
+
+/// Returns the first node that the failure names, with the last packets that its sockets sent or were sent.
+fn traffic_behind<'a>(report: &'a Report, timeline: &Timeline) -> Option<(&'a str, Vec<String>)> {
+    let mut words = report.failure.as_ref()?.found.split_whitespace();
+    words.find_map(|word| {
+        let word = word.trim_matches(|letter: char| letter.is_ascii_punctuation());
+        let lines = timeline.traffic.get(&Name::new(word).ok()?)?;
+        Some((word, lines.iter().map(ToString::to_string).collect()))
+    })
 }
 
 #[cfg(feature = "report")]
@@ -52,6 +66,10 @@ pub(crate) fn write_report(
         "Faults and their nodes",
         &faults(scenario, report),
     ));
+    if let Some((name, lines)) = traffic_behind(report, timeline) {
+        page.sections
+            .push(html::list(&format!("Last traffic of {name}"), &lines));
+    }
     let note = format!(
         "The last {} of {} lines, newest first. SERF_LOG_NODE selects nodes, and SERF_LOG=debug adds lines.",
         timeline.lines.len(),

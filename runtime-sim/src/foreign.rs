@@ -41,7 +41,7 @@ pub(crate) fn correction(panic: &str) -> Option<String> {
     ];
     signs.iter().any(|sign| panic.contains(sign)).then(|| {
         format!(
-            "; do not add a runtime: {ADVICE}. A service with sockets of its own needs `serf-turmoil`"
+            "; do not add a runtime: {ADVICE}. A service that needs tokio runs with `Simulation::on_tokio`"
         )
     })
 }

@@ -39,7 +39,11 @@
 //!
 //! # What a service has to do
 //!
-//! - Talk to its peers through its handle. A service with sockets of its own needs `serf-turmoil`.
+//! An ordinary tokio service takes its sockets and files from the crate `serf-io`, and runs with
+//! `Simulation::on_tokio`, which needs the feature `tokio`. Its lints are in `lints/tokio/clippy.toml`. Any other
+//! service has to:
+//!
+//! - Talk to its peers through its handle.
 //! - Take timers, tasks, the time and random numbers from the handle: [`Handle::sleep`], [`Handle::timeout`],
 //!   [`Handle::spawn`], [`Handle::uptime`], [`Handle::wall_time`] and [`Handle::random`].
 //! - Avoid threads, hash order and a `select!` that is not biased.
@@ -69,6 +73,8 @@ mod foreign;
 mod kept;
 mod log;
 mod offspring;
+#[cfg(feature = "tokio")]
+mod on_tokio;
 mod process;
 mod program;
 mod shrink;

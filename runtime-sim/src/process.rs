@@ -82,6 +82,10 @@ pub(crate) struct Joins {
     /// The nodes whose service has tried one.
     pub(crate) tried: BTreeSet<usize>,
     pub(crate) has_any_succeeded: bool,
+    /// Whether any service has set seeds.
+    pub(crate) has_seeds: bool,
+    /// Whether any node has started outside of its cluster.
+    pub(crate) is_needed: bool,
 }
 
 /// Lends a node to its handles, and reports their commands to the world.
@@ -152,6 +156,7 @@ impl Owner for Reporter<'_> {
             Accepted::Join { replay: true } => process.record(Operation::JoinReplaying),
             Accepted::JoinWithoutAddress => self.note_join(),
             Accepted::SetSeeds => {
+                self.joins.has_seeds = true;
                 self.meets_peers |= self.history.skips_join;
                 process.record_own_join();
             }

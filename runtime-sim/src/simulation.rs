@@ -34,6 +34,8 @@ pub struct Simulation<S> {
     configure: Vec<Configure>,
     invariants: Vec<Invariant<S>>,
     after_healing: Vec<FinalCheck<S>>,
+    #[cfg(feature = "tokio")]
+    pub(crate) tokio: crate::on_tokio::Settings,
     #[cfg(feature = "report")]
     report: Option<std::path::PathBuf>,
 }
@@ -41,7 +43,8 @@ pub struct Simulation<S> {
 impl<S: 'static> Simulation<S> {
     /// Describes a service: `start` creates a node's state, which the test can then see, and `run` uses it.
     ///
-    /// Neither has to be `Send`. If `run` returns `Ok`, the node and its other tasks go on.
+    /// Neither has to be `Send`. If `run` returns `Ok` before it is asked to stop, the node and its other tasks go
+    /// on, except with `on_tokio`.
     pub fn new<E, F>(
         start: impl AsyncFn(Handle) -> Result<S, E> + 'static,
         run: impl AsyncFn(&S) -> Result<(), F> + 'static,
@@ -72,6 +75,8 @@ impl<S: 'static> Simulation<S> {
             configure: Vec::new(),
             invariants: Vec::new(),
             after_healing: Vec::new(),
+            #[cfg(feature = "tokio")]
+            tokio: crate::on_tokio::Settings::default(),
             #[cfg(feature = "report")]
             report: None,
         }
@@ -217,6 +222,8 @@ impl<S: 'static> Simulation<S> {
     ) -> (Report, World, Result<(), Failure>) {
         let mut bridge = Bridge::new(seed, self.launch);
         bridge.grace_period = self.grace_period;
+        #[cfg(feature = "tokio")]
+        let _scope = self.tokio.install(&mut bridge);
         let queue = Arc::clone(&bridge.executor.queue);
         let test = Rc::new(RefCell::new(Test {
             bridge,
@@ -235,6 +242,11 @@ impl<S: 'static> Simulation<S> {
         };
         let clocks = test.borrow().bridge.clocks();
         let futile_joins = test.borrow().bridge.futile_joins(&world);
+        if let (Err(failure), Some(remark)) =
+            (&mut ended, test.borrow().bridge.missing_join(&world))
+        {
+            failure.found += remark;
+        }
         test.borrow_mut().bridge.kill_all(&mut world);
         drop((entered, test));
 
@@ -246,7 +258,9 @@ impl<S: 'static> Simulation<S> {
             blame(&mut ended, "a service finds its cluster", found, &world);
         }
         let remains = || foreign::remains(&queue, offspring.as_ref(), &world);
-        let has_advice = |failure: &Failure| failure.found.contains(foreign::ADVICE);
+        let has_advice = |failure: &Failure| {
+            failure.expected == foreign::EXPECTED || failure.found.contains(foreign::ADVICE)
+        };
         if let Some(found) = companion.or_else(remains)
             && !ended.as_ref().is_err_and(has_advice)
         {

@@ -21,13 +21,15 @@ pub(crate) enum Ready {
     Task(TaskId),
     /// A node has commands, output or an expired timer.
     Node(usize),
+    /// The runtime of a node's own has tasks or timers to run.
+    Runtime(usize),
 }
 
 impl Ready {
     pub(crate) fn node(self) -> Option<usize> {
         match self {
             Self::Task(id) => id.node,
-            Self::Node(node) => Some(node),
+            Self::Node(node) | Self::Runtime(node) => Some(node),
         }
     }
 }

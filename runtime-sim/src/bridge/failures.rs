@@ -9,6 +9,7 @@ use crate::foreign;
 const NO_ERROR: &str = "no service returns an error";
 const NO_PANIC: &str = "no task panics";
 const FINISHES: &str = "every task can finish";
+const BUSY: &str = "keeps running without letting time pass";
 
 /// The steps that one instant may take: this many, and more for each node.
 const STEPS: u64 = 1_000_000;
@@ -67,6 +68,10 @@ impl Bridge {
                 );
             }
             Trouble::Panic(panic) => world.fail(NO_PANIC, format!("{task} {panic}")),
+            #[cfg(feature = "tokio")]
+            Trouble::Busy => world.fail(FINISHES, format!("{task} {BUSY}")),
+            #[cfg(feature = "tokio")]
+            Trouble::Foreign(found) => world.fail(foreign::EXPECTED, format!("{task} {found}")),
             Trouble::Abandoned => {
                 world.fail(FINISHES, format!("{task} waits, and nothing can wake it"));
             }
@@ -83,11 +88,13 @@ impl Bridge {
         if self.progress.steps == limit - WATCHED_STEPS {
             self.executor.reset_polls();
         }
-        if self.progress.steps >= limit
-            && let Some((id, role)) = self.executor.busiest()
-        {
-            let task = describe(id.node, role, world);
-            let found = format!("{task} keeps running without letting time pass");
+        if self.progress.steps >= limit {
+            let busiest = self.executor.busiest();
+            let task = busiest.map_or_else(
+                || "a service".to_owned(),
+                |(id, role)| describe(id.node, role, world),
+            );
+            let found = format!("{task} {BUSY}");
             world.fail(FINISHES, found);
         }
     }
@@ -104,10 +111,22 @@ impl Bridge {
         })
     }
 
+    /// Returns a remark for a failed run in which nobody has joined the nodes.
+    pub(crate) fn missing_join(&self, world: &World) -> Option<&'static str> {
+        let joins = &self.joins;
+        let is_missing = joins.is_needed && joins.tried.is_empty() && !joins.has_seeds;
+        (is_missing && self.runtimes.is_some() && world.len() > 1)
+            .then_some("; note that the service never joins, and on tokio nothing does that for it")
+    }
+
     /// Stops every node's handle, and fails the run unless all tasks then end. The world cannot continue.
     ///
     /// A task that waits for another looks like one that waits for work, until there can be no more work.
     pub(crate) fn finish(&mut self, world: &mut World) {
+        // A runtime drops its tasks when `main` returns, so these need not end.
+        if self.runtimes.is_some() {
+            return;
+        }
         self.progress.reset();
         for node in Vec::from_iter(self.instances.keys().copied()) {
             self.stop(node, world);

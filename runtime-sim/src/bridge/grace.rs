@@ -27,16 +27,24 @@ impl Bridge {
             return world.proceed_with_stop(node);
         };
         let is_handled = Hosted::handles_stop_requests(handle);
+        if !is_handled && self.runtimes.is_some() {
+            timeline::add("was killed, since it does not wait for `Handle::stop_requested`");
+            self.kill(node, world);
+            return world.process(node).exit();
+        }
         // Otherwise a paused node misses its leave, and must not find the request later.
         if is_handled || world.state(node) != State::Paused {
             handle.request_stop();
         }
-        if !is_handled || !self.executor.has_tasks(node) {
+        if !is_handled || !(self.is_in_run(node) || self.executor.has_tasks(node)) {
             return world.proceed_with_stop(node);
         }
         self.stop_requests.entry(node).or_insert(world.now());
         if self.is_in_run(node) {
             world.process(node).linger();
+        }
+        if let Some(runtimes) = &self.runtimes {
+            runtimes.notice_wake_ups(node);
         }
     }
 
@@ -44,6 +52,10 @@ impl Bridge {
     pub(super) fn is_in_run(&self, node: usize) -> bool {
         let main_task = self.instances.get(&node).and_then(|it| it.main_task);
         main_task.is_some_and(|task| self.executor.is_running(task))
+            || self
+                .runtimes
+                .as_ref()
+                .is_some_and(|it| it.has_process(node))
     }
 
     /// Ends the grace period if the service has just returned, or has no task left.

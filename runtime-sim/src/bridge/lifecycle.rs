@@ -1,5 +1,6 @@
 //! The life of a service: its start, the end of its node, and the end of its process.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -8,9 +9,10 @@ use serf_sim::World;
 
 use super::Bridge;
 use crate::disk::Disk;
-use crate::executor::Role;
+use crate::executor::{LocalFuture, Role};
 use crate::log::timeline;
 use crate::process::{Service, StateCell};
+use crate::wakers::Ready;
 
 impl Bridge {
     pub(super) fn start(&mut self, node: usize, joined: bool, world: &mut World) {
@@ -29,20 +31,47 @@ impl Bridge {
         let (hosted, handle) = Hosted::attach(started, environment);
         let state = StateCell::default();
         let future = (self.launch)(handle.clone(), state.clone());
-        let task = self.executor.spawn(Some(node), Role::Service, future);
         let saved = self.saved.remove(&node);
         let seed = world.seed().rotate_left(32) ^ self.runs;
         let instance = self.install(node, hosted, clocks);
         let on_flush = Waker::from(Arc::clone(&instance.wakeup));
         instance.disk = Disk::open(&mut world.process(node), saved, on_flush, seed);
-        instance.service = Some(Service { handle, state });
-        instance.main_task = Some(task);
+        instance.service = Some(Service {
+            handle,
+            state: state.clone(),
+        });
         instance.history.skips_join = joined;
+        self.joins.is_needed |= !joined;
         // As after `bind`, the service runs until its first wait before the node emits any event.
-        self.poll(task, world);
+        self.run_main(node, future, state, world);
         if joined {
             self.begin_joined(node, world);
         }
+    }
+
+    fn run_main(
+        &mut self,
+        node: usize,
+        mut main: LocalFuture,
+        state: StateCell,
+        world: &mut World,
+    ) {
+        if let Some(runtimes) = &mut self.runtimes {
+            let wakeup = self.executor.queue.wakeup(Ready::Runtime(node));
+            // The state must be dropped together with `main`, inside of its runtime.
+            let main = poll_fn(move |cx| {
+                let _kept = &state;
+                main.as_mut().poll(cx)
+            });
+            runtimes.start(node, Box::pin(main), wakeup, world);
+            world.process(node).linger();
+            return self.run_runtime(node, world);
+        }
+        let task = self.executor.spawn(Some(node), Role::Service, main);
+        if let Some(instance) = self.instances.get_mut(&node) {
+            instance.main_task = Some(task);
+        }
+        self.poll(task, world);
     }
 
     /// Ends a node's calls and subscriptions. Its tasks go on, so that they can finish.
@@ -77,6 +106,9 @@ impl Bridge {
         while let Some(future) = self.executor.remove_task(node) {
             self.drop_in_order(node, future, world);
         }
+        if let Some(Err(panic)) = self.runtimes.as_mut().map(|it| it.exit(node, world)) {
+            self.report(Some(node), Role::Service, panic, world);
+        }
         self.kill(node, world);
         world.process(node).exit();
     }
@@ -101,12 +133,15 @@ impl Bridge {
             timeline::discard(future);
         }
         timeline::discard(instance);
+        if let Some(runtimes) = &mut self.runtimes {
+            runtimes.kill(node, world);
+        }
     }
 
     /// Drops what is left of a run, one task at a time: a second panic in one drop would abort the test.
     pub(crate) fn kill_all(&mut self, world: &mut World) {
         while let Some((&node, _)) = self.instances.first_key_value() {
-            self.kill(node, world);
+            timeline::as_crash(|| self.kill(node, world));
         }
     }
 }

@@ -130,6 +130,10 @@ impl Bridge {
         let waker = Waker::from(Arc::clone(&instance.wakeup));
         let cx = &mut Context::from_waker(&waker);
         while let Some(task) = hosted.next_task(cx) {
+            if let Some(runtimes) = &mut self.runtimes {
+                runtimes.spawn(node, task);
+                continue;
+            }
             let future = Box::pin(async {
                 task.future.await;
                 Ok(())

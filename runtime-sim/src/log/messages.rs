@@ -13,7 +13,8 @@ use super::timeline::{self, Place};
 /// The bytes of a payload that a line shows.
 const SHOWN: usize = 60;
 
-struct Quoted<'a>(&'a [u8]);
+/// Shows the beginning of a payload.
+pub(crate) struct Quoted<'a>(pub(crate) &'a [u8]);
 
 impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,7 +1,8 @@
 //! The node whose code is running on this thread, and the latest lines of the run.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::time::Duration;
 use std::{env, fmt};
 
@@ -66,7 +67,10 @@ pub(crate) struct Timeline {
     is_kept: bool,
     /// The nodes whose lines are wanted. All are if it is empty.
     pub(crate) selected: Vec<String>,
-    pub(crate) lines: VecDeque<Line>,
+    pub(crate) lines: VecDeque<Rc<Line>>,
+    /// The latest lines about the sockets of each node, and of its peers towards it. In a large cluster they reach
+    /// much further back than `lines`.
+    pub(crate) traffic: BTreeMap<Name, VecDeque<Rc<Line>>>,
     /// The number of lines, including those that were dropped.
     pub(crate) total: u64,
 }
@@ -100,7 +104,7 @@ pub(crate) fn enter(node: Option<usize>, world: &World) {
     });
 }
 
-pub(super) fn is_kept() -> bool {
+pub(crate) fn is_kept() -> bool {
     TIMELINE.with_borrow(|timeline| timeline.is_kept)
 }
 
@@ -115,20 +119,43 @@ pub(super) fn is_selected() -> bool {
 
 /// Adds a line of the running node, if it is wanted.
 pub(crate) fn add(text: impl fmt::Display) {
-    if !is_kept() || !is_selected() {
+    push(text);
+}
+
+/// Adds a line about a packet of the running node.
+#[cfg(feature = "tokio")]
+pub(crate) fn add_traffic(text: impl fmt::Display, peer: Option<&Name>) {
+    const LINES_PER_NODE: usize = 12;
+    let Some(line) = push(text) else {
         return;
+    };
+    TIMELINE.with_borrow_mut(|timeline| {
+        for name in line.place.node.iter().chain(peer) {
+            let lines = timeline.traffic.entry(name.clone()).or_default();
+            if lines.len() == LINES_PER_NODE {
+                lines.pop_front();
+            }
+            lines.push_back(Rc::clone(&line));
+        }
+    });
+}
+
+fn push(text: impl fmt::Display) -> Option<Rc<Line>> {
+    if !is_kept() || !is_selected() {
+        return None;
     }
-    let line = Line {
+    let line = Rc::new(Line {
         place: Place::current(),
         text: text.to_string(),
-    };
+    });
     TIMELINE.with_borrow_mut(|timeline| {
         if timeline.lines.len() == MAX_LINES {
             timeline.lines.pop_front();
         }
-        timeline.lines.push_back(line);
+        timeline.lines.push_back(Rc::clone(&line));
         timeline.total += 1;
     });
+    Some(line)
 }
 
 /// Frees a part of a killed process. Its destructors would not have run, so their panics and lines do not count.

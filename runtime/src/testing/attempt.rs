@@ -14,7 +14,7 @@ const RERUN_TIME: Duration = Duration::from_millis(500);
 const USUAL_CAUSES: &str = "\
 The usual causes are:
   the order of a `HashMap` or `HashSet`: use `BTreeMap` or `BTreeSet`
-  `tokio::select!` without `biased;`, or another random choice: use `Handle::random`
+  `tokio::select!` without `biased;`, or another random choice: use `Handle::random`, or on tokio build with `--cfg tokio_unstable`
   `Instant::now` or `SystemTime::now`: use `Handle::uptime` or `Handle::wall_time`
   a thread, or a static or a file that outlives a run";
 

@@ -122,7 +122,7 @@ impl Samples {
         let mut most_bytes = 0;
         let mut most_datagrams = 0;
         for (node, sent) in self.sent.iter_mut().enumerate() {
-            let usage = world.usage(node);
+            let usage = world.host_usage(node);
             let total = usage.datagram_bytes_sent + usage.stream_bytes_sent;
             let before = std::mem::replace(sent, (total, usage.datagrams_sent));
             let more = total - before.0;

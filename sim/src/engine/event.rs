@@ -32,6 +32,9 @@ pub(crate) enum Occurrence {
     Segment { connection: ConnectionId, to: Side },
     /// The sender of a stream gets an acknowledgement, or stops waiting for one.
     Transmit { connection: ConnectionId, to: Side },
+    /// A datagram of an application's own socket arrives. The world keeps it under this number.
+    #[cfg(feature = "internal")]
+    Parcel { number: u64 },
     /// A slow processor finishes an input.
     Work { node: u32 },
     /// A scheduled command or fault.

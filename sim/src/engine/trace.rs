@@ -37,6 +37,8 @@ pub(crate) enum Entry {
     Wait = 22,
     Answer = 23,
     QueryEnded = 24,
+    #[cfg(feature = "internal")]
+    OwnSocket = 40,
 }
 
 #[derive(Debug, Clone)]

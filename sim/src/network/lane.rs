@@ -59,8 +59,14 @@ impl Lane {
     }
 
     /// Returns the first segment whose arrival is not certain yet.
-    pub(super) fn outstanding(&self) -> Option<&Segment> {
+    pub(crate) fn outstanding(&self) -> Option<&Segment> {
         self.written.front()
+    }
+
+    /// Returns the retransmission timeouts since the last acknowledgement.
+    #[cfg(feature = "internal")]
+    pub(crate) fn timeouts(&self) -> u32 {
+        self.flow.timeouts
     }
 
     /// Sends what can be sent now. Returns the time of the sender's next event, if it needs a new one.

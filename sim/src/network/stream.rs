@@ -24,7 +24,7 @@ impl Side {
 }
 
 /// Identifies a connection. The generation detects stale ids.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ConnectionId {
     index: u32,
     generation: u32,
@@ -51,10 +51,15 @@ pub(crate) struct Streams {
 impl Streams {
     /// Starts a connection; its target end has no id until it is accepted.
     pub(crate) fn open(&mut self, dialer: usize, id: StreamId, target: usize) -> ConnectionId {
+        self.add(dialer, Some(id), target)
+    }
+
+    /// The connection of an application's own sockets has no ids.
+    fn add(&mut self, dialer: usize, id: Option<StreamId>, target: usize) -> ConnectionId {
         let fresh = |generation| Connection {
             generation,
             nodes: [dialer, target],
-            ids: [Some(id), None],
+            ids: [id, None],
             open: [true, false],
             lanes: [Lane::default(), Lane::default()],
         };
@@ -152,6 +157,29 @@ impl Streams {
         self.slots
             .get_mut(id.index as usize)
             .filter(|slot| slot.generation == id.generation)
+    }
+}
+
+/// The connections between the sockets of applications.
+#[cfg(feature = "internal")]
+impl Streams {
+    pub(crate) fn open_for_application(&mut self, dialer: usize, target: usize) -> ConnectionId {
+        self.add(dialer, None, target)
+    }
+
+    pub(crate) fn is_of_application(&self, id: ConnectionId) -> bool {
+        let dialer = |it: &Connection| it.ids[Side::Dialer as usize];
+        self.get(id).is_some_and(|it| dialer(it).is_none())
+    }
+
+    pub(crate) fn accept_for_application(&mut self, id: ConnectionId) {
+        if let Some(connection) = self.get_mut(id) {
+            connection.open[Side::Target as usize] = true;
+        }
+    }
+
+    pub(crate) fn is_open(&self, id: ConnectionId, side: Side) -> bool {
+        self.get(id).is_some_and(|it| it.open[side as usize])
     }
 }
 

@@ -75,6 +75,8 @@ impl World {
         self.engine.set_sender(None);
         self.observers.truth_changed |= matches!(occurrence, Occurrence::Planned(_));
         match occurrence {
+            #[cfg(feature = "internal")]
+            own if self.is_of_application(&own) => self.carry_for_application(&own),
             Occurrence::Transmit { connection, to } => self.sockets().wake_sender(connection, to),
             Occurrence::Work { node } => self.finish_slow_input(node as usize),
             Occurrence::Planned(planned) => self.carry_out(*planned),

@@ -11,6 +11,10 @@ use std::time::Duration;
 
 use serf_core::{Action, Instant, Name, Node, StreamId, StreamInput};
 
+#[cfg(feature = "internal")]
+use super::own_sockets::OwnSockets;
+#[cfg(feature = "internal")]
+pub use super::own_sockets::{End, Packet, Sent, Signal};
 use super::{Operation, What, World};
 use crate::hosts::State;
 
@@ -48,6 +52,8 @@ pub(super) struct Hosting {
     notices: VecDeque<(usize, Notice)>,
     /// When the application runs next, unless a notice comes first.
     pub(super) deadline: Instant,
+    #[cfg(feature = "internal")]
+    pub(super) sockets: OwnSockets,
 }
 
 impl Hosting {
@@ -56,6 +62,8 @@ impl Hosting {
             application: None,
             notices: VecDeque::new(),
             deadline: Instant::FAR_FUTURE,
+            #[cfg(feature = "internal")]
+            sockets: OwnSockets::default(),
         }
     }
 }
@@ -286,6 +294,18 @@ impl Process<'_> {
     #[must_use]
     pub fn is_disk_full(&self) -> bool {
         self.world.hosts[self.node].tenant.disk_full_until == Instant::FAR_FUTURE
+    }
+
+    /// Returns how often the host has come back with an empty disk.
+    #[must_use]
+    pub fn lost_disks(&self) -> u64 {
+        self.world.hosts[self.node].tenant.lost_disks
+    }
+
+    /// Returns how often the host has lost its power.
+    #[must_use]
+    pub fn power_losses(&self) -> u64 {
+        self.world.hosts[self.node].tenant.power_losses
     }
 
     /// Saves the node's key-value state now. Returns `false` if that is not possible.

@@ -109,11 +109,19 @@ impl World {
         self.hosts[node].usage
     }
 
-    /// Returns the sum of all nodes' traffic counters.
+    /// Like [`usage`](Self::usage), with the sockets of the node's application.
+    pub(crate) fn host_usage(&self, node: usize) -> Usage {
+        let mut usage = self.usage(node);
+        usage += self.hosts[node].tenant.usage;
+        usage
+    }
+
+    /// Returns the sum of all nodes' traffic counters, and of those of a simulated service's own sockets.
     #[must_use]
     pub fn total_usage(&self) -> Usage {
         self.hosts.iter().fold(Usage::default(), |mut sum, host| {
             sum += host.usage;
+            sum += host.tenant.usage;
             sum
         })
     }

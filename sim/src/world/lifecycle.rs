@@ -54,6 +54,7 @@ impl World {
     pub fn power_off(&mut self, node: usize) {
         self.network.faults.power_losses += u64::from(self.hosts[node].is_up());
         self.hosts[node].off = true;
+        self.hosts[node].tenant.power_losses += 1;
         self.crash(node);
     }
 
@@ -240,6 +241,8 @@ impl World {
             self.hosts[node].rejoin.after_leave = Some(replay);
             return;
         }
+        let host = &mut self.hosts[node];
+        host.tenant.lost_disks += u64::from(!host.is_up());
         self.start(node);
         if self.join_seeds(node, replay) {
             return;

@@ -9,6 +9,7 @@
 //! - `excuses`: the one function that releases a node from an obligation, and counts that
 //! - `observers`, `failure`: the checks and event log of one world, and the error type
 //! - `hosting`, `grace`: the interface for applications on the nodes; their time to stop
+//! - `own_sockets`: the traffic of the applications' own sockets
 
 mod check;
 mod commands;
@@ -23,6 +24,8 @@ mod lifecycle;
 mod observation;
 mod observers;
 mod operations;
+#[cfg(feature = "internal")]
+mod own_sockets;
 mod running;
 mod setup;
 mod truth;

@@ -55,7 +55,7 @@ impl Sockets<'_> {
     }
 
     /// Closes one end and discards what it has in flight, except what is about to arrive.
-    pub(super) fn abort_stream(&mut self, connection: ConnectionId, side: Side) {
+    pub(crate) fn abort_stream(&mut self, connection: ConnectionId, side: Side) {
         let from = self
             .engine
             .nanos()
@@ -63,7 +63,7 @@ impl Sockets<'_> {
         self.network.streams.abort(connection, side, from);
     }
 
-    pub(super) fn send_segment(&mut self, connection: ConnectionId, to: Side, segment: Segment) {
+    pub(crate) fn send_segment(&mut self, connection: ConnectionId, to: Side, segment: Segment) {
         let Some((sender, receiver)) = self.network.streams.path(connection, to) else {
             return;
         };
@@ -102,7 +102,7 @@ impl Sockets<'_> {
 
     /// Sends what a lane can send now, and queues its next events. `nth` is the number of the write
     /// that causes it, if one does.
-    fn advance_lane(&mut self, connection: ConnectionId, to: Side, nth: Option<u32>) {
+    pub(crate) fn advance_lane(&mut self, connection: ConnectionId, to: Side, nth: Option<u32>) {
         let Some((sender, receiver)) = self.network.streams.path(connection, to) else {
             return;
         };
@@ -155,7 +155,7 @@ impl Sockets<'_> {
         delivered.then_some(receiver)
     }
 
-    fn expect_next(&mut self, connection: ConnectionId, to: Side) {
+    pub(crate) fn expect_next(&mut self, connection: ConnectionId, to: Side) {
         let lane = self.network.streams.lane_mut(connection, to);
         if let Some(at) = lane.and_then(|lane| lane.expect_arrival()) {
             // A segment that was queued behind another may be overdue.

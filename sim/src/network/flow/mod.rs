@@ -69,7 +69,7 @@ pub(super) struct Flow {
     /// Whether a timer has expired since the last acknowledgement. One packet is then sent at a time.
     is_probing: bool,
     /// The retransmission timeouts since the last acknowledgement.
-    timeouts: u32,
+    pub(super) timeouts: u32,
     /// When the last full batch has left the host. Waiting for it bounds the host's queue.
     throttled_until: u64,
 }

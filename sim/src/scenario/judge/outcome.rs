@@ -93,7 +93,7 @@ impl Model {
         if let Some(limit) = expect.most_bytes(report.nodes) {
             let sent = report.bytes_per_node_per_second;
             let expected = format!("a node sends {limit:.0} bytes per second at most");
-            let busiest = (0..world.len()).max_by_key(|&it| world.usage(it).bytes_sent());
+            let busiest = (0..world.len()).max_by_key(|&it| world.host_usage(it).bytes_sent());
             let busiest = world.name(busiest.unwrap_or(0));
             let found = format!("it sent {sent:.0} on average, and {busiest} sent the most");
             let found = (sent > limit).then_some(found);

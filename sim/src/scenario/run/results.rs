@@ -17,6 +17,24 @@ fn measure(report: &mut Report, after: Usage, before: Usage) {
     report.datagrams_per_node_per_second = per(after.datagrams_sent - before.datagrams_sent);
 }
 
+/// Records the share of the traffic that an application's own sockets have sent, if any.
+fn count_own_sockets(report: &mut Report, world: &World) {
+    let mut usage = Usage::default();
+    for host in world.hosts.iter() {
+        usage += host.tenant.usage;
+    }
+    if usage != Usage::default() {
+        let counts = [
+            ("connections of services", usage.streams_opened),
+            ("datagrams of services", usage.datagrams_sent),
+            ("bytes of services", usage.bytes_sent()),
+        ];
+        let counts = counts.map(|(what, count)| (what.to_owned(), count));
+        let name = "the services' own sockets".to_owned();
+        report.checks.insert(name, counts.into());
+    }
+}
+
 /// Copies the world's counters into the report.
 pub(super) fn fill(report: &mut Report, world: &World, joining: Usage) {
     let seconds = |times: Vec<Duration>| times.iter().map(Duration::as_secs_f64).collect();
@@ -30,6 +48,7 @@ pub(super) fn fill(report: &mut Report, world: &World, joining: Usage) {
         let tally = tally.into_iter().map(|(what, n)| (what.to_owned(), n));
         report.checks.insert(check.to_owned(), tally.collect());
     }
+    count_own_sockets(report, world);
     report.add_mechanisms();
     if let Some(recorder) = world.find_check::<Recorder>() {
         report.noticed_first = seconds(recorder.detections().map(|it| it.0).collect());

@@ -1,0 +1,28 @@
+//! The operating system of a simulated host. This is the interface of `serf-sim-runtime`, and not meant for others.
+//!
+//! A [`Host`] has no access to the world. The simulator tells it the time, passes packets in, and takes packets out.
+//!
+//! - `host`: the state of one process, its timers, and which host is the current one
+//! - `ports`, `errno`: the addresses of sockets; the errors of Linux
+//! - `tcp`, `stream`, `listener`: the connections of a host; the handles to them
+//! - `udp`: its datagram sockets
+//! - `volume`, `content`, `file`: the tree of its disk; the bytes of one file; the handle to that
+
+mod content;
+mod errno;
+mod file;
+mod host;
+mod listener;
+mod ports;
+mod stream;
+mod tcp;
+mod udp;
+mod volume;
+
+pub(crate) use self::content::Status;
+pub(crate) use self::file::OpenFile;
+pub use self::host::{Ending, Host, Names, Scope, Setup};
+pub(crate) use self::listener::Listener;
+pub(crate) use self::stream::Stream;
+pub(crate) use self::udp::Datagrams;
+pub(crate) use self::volume::{Access, Volume};

@@ -1,0 +1,248 @@
+//! The handle to a simulated connection.
+
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use serf_sim::hosting::{End, Signal};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::errno::Errno;
+use super::host::{Host, ended};
+use super::ports::destination;
+use super::tcp::{Connection, Phase, ROOM};
+
+/// Closes its connection when it is dropped.
+#[derive(Debug)]
+struct Socket {
+    host: Host,
+    end: End,
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        self.host.lock().close(self.end, false);
+    }
+}
+
+/// A stream, or a half of one. The connection is open until the last clone is dropped.
+#[derive(Debug, Clone)]
+pub(crate) struct Stream {
+    socket: Arc<Socket>,
+    finishes_on_drop: bool,
+}
+
+impl Stream {
+    pub(super) fn new(host: Host, end: End) -> Self {
+        Self {
+            socket: Arc::new(Socket { host, end }),
+            finishes_on_drop: false,
+        }
+    }
+
+    pub(crate) async fn connect(host: &Host, to: SocketAddr) -> io::Result<Self> {
+        let end = host.lock().dial(destination(to));
+        let stream = Self::new(host.clone(), end);
+        let answer = poll_fn(|cx| {
+            stream.with(|connection| match connection.phase {
+                Phase::Dialling => connection.writers.wait(cx),
+                Phase::Established | Phase::Broken => Poll::Ready(Ok(connection.error.take())),
+            })?
+        });
+        let error: io::Result<Option<Errno>> = answer.await;
+        error?.map_or(Ok(stream), |error| Err(error.into()))
+    }
+
+    pub(crate) fn into_write_half(mut self) -> Self {
+        self.finishes_on_drop = true;
+        self
+    }
+
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.with(|connection| connection.local)
+    }
+
+    pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
+        let peer = self.with(|connection| (!connection.is_over()).then_some(connection.peer))?;
+        Ok(peer.ok_or(Errno::NOT_CONNECTED)?)
+    }
+
+    pub(crate) fn nodelay(&self) -> io::Result<bool> {
+        self.with(|connection| connection.nodelay)
+    }
+
+    pub(crate) fn set_nodelay(&self, nodelay: bool) -> io::Result<()> {
+        self.with(|connection| connection.nodelay = nodelay)
+    }
+
+    pub(crate) async fn readable(&self) -> io::Result<()> {
+        poll_fn(|cx| self.poll_readable(cx)).await
+    }
+
+    pub(crate) async fn writable(&self) -> io::Result<()> {
+        poll_fn(|cx| self.poll_writable(cx)).await
+    }
+
+    pub(crate) async fn peek(&self, buf: &mut [u8]) -> io::Result<usize> {
+        self.readable().await?;
+        let buf = &mut ReadBuf::new(buf);
+        Ok(self.with(|connection| copy_unread(connection, buf))??)
+    }
+
+    pub(crate) fn try_read(&self, buf: &mut [u8]) -> io::Result<usize> {
+        self.read(&mut ReadBuf::new(buf))
+    }
+
+    pub(crate) fn try_write(&self, buf: &[u8]) -> io::Result<usize> {
+        self.write(&[IoSlice::new(buf)])
+    }
+
+    fn with<T>(&self, access: impl FnOnce(&mut Connection) -> T) -> io::Result<T> {
+        let mut state = self.socket.host.lock();
+        let connection = state.tcp.connections.get_mut(&self.socket.end);
+        connection.map(access).ok_or_else(ended)
+    }
+
+    fn signal(&self, signal: Signal) {
+        self.socket.host.lock().signal(self.socket.end, signal);
+    }
+
+    fn poll_readable(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
+        self.with(|it| {
+            if it.unread.is_empty() && !it.has_peer_finished && it.phase != Phase::Broken {
+                return it.readers.wait(cx);
+            }
+            Poll::Ready(Ok(()))
+        })?
+    }
+
+    fn poll_writable(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
+        self.with(|it| {
+            if it.room == 0 && !it.has_finished && it.phase != Phase::Broken {
+                return it.writers.wait(cx);
+            }
+            Poll::Ready(Ok(()))
+        })?
+    }
+
+    fn read(&self, buf: &mut ReadBuf<'_>) -> io::Result<usize> {
+        let (len, rooms) = self.with(|connection| {
+            let len = copy_unread(connection, buf)?;
+            connection.unread.drain(..len);
+            let freed = connection.freed + len;
+            connection.freed = freed % ROOM;
+            let expects_more = !connection.has_peer_finished && !connection.is_over();
+            Ok::<_, Errno>((len, if expects_more { freed / ROOM } else { 0 }))
+        })??;
+        for _ in 0..rooms {
+            self.signal(Signal::Room);
+        }
+        Ok(len)
+    }
+
+    fn write(&self, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
+        let bytes = self.with(|connection| {
+            if connection.has_finished || connection.phase == Phase::Broken {
+                return Err(connection.error.take().unwrap_or(Errno::BROKEN_PIPE));
+            }
+            if connection.room == 0 {
+                return Err(Errno::WOULD_BLOCK);
+            }
+            let mut bytes = Vec::new();
+            for buf in bufs {
+                bytes.extend_from_slice(&buf[..buf.len().min(connection.room - bytes.len())]);
+            }
+            connection.room -= bytes.len();
+            Ok(bytes)
+        })??;
+        let len = bytes.len();
+        if len > 0 {
+            let mut state = self.socket.host.lock();
+            state.signal(self.socket.end, Signal::Data(bytes));
+            state.probe_while_full(self.socket.end);
+        }
+        Ok(len)
+    }
+
+    fn finish(&self) -> io::Result<()> {
+        let is_new = self.with(|connection| {
+            let is_new = !connection.has_finished && connection.phase == Phase::Established;
+            connection.has_finished = true;
+            is_new
+        })?;
+        if is_new {
+            self.signal(Signal::Finish);
+        }
+        Ok(())
+    }
+}
+
+/// Copies the bytes that have arrived. Once there are none, an error is reported once, and then the end.
+fn copy_unread(connection: &mut Connection, buf: &mut ReadBuf<'_>) -> Result<usize, Errno> {
+    if connection.unread.is_empty() && !connection.has_peer_finished {
+        return match connection.phase {
+            Phase::Broken => connection.error.take().map_or(Ok(0), Err),
+            Phase::Dialling | Phase::Established => Err(Errno::WOULD_BLOCK),
+        };
+    }
+    let len = connection.unread.len().min(buf.remaining());
+    let (front, back) = connection.unread.as_slices();
+    let from_front = len.min(front.len());
+    buf.put_slice(&front[..from_front]);
+    buf.put_slice(&back[..len - from_front]);
+    Ok(len)
+}
+
+impl Drop for Stream {
+    fn drop(&mut self) {
+        if self.finishes_on_drop {
+            // This fails only if the process has ended.
+            let _ = self.finish();
+        }
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        ready!(self.poll_readable(cx))?;
+        Poll::Ready(self.read(buf).map(drop))
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(buf)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_writable(cx))?;
+        Poll::Ready(self.write(bufs))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(self.finish())
+    }
+}

@@ -1,0 +1,285 @@
+//! The connections of a host, as Linux treats them: their handshake, their buffers and their ends.
+//!
+//! The network delivers signals in order and retransmits them, so there are no sequence numbers here.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::mem;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use serf_sim::hosting::{End, Packet, Signal};
+
+use super::errno::Errno;
+use super::host::{State, Waiters};
+use super::ports::{as_seen_by, covers};
+
+/// The bytes that a writer can be ahead of its reader: the buffers of both hosts.
+const WINDOW: usize = 256 * 1024;
+
+/// The bytes that one [`Signal::Room`] stands for.
+pub(super) const ROOM: usize = WINDOW / 4;
+
+/// The connections that can wait to be accepted. Further dials are ignored.
+const BACKLOG: usize = 128;
+
+/// The dials of one connection. The wait after each doubles, and they take 127 s in all.
+const DIALS: u32 = 7;
+
+/// How often a writer without room asks whether its peer still has the connection.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    Dialling,
+    Established,
+    /// It was refused or reset, or has timed out.
+    Broken,
+}
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) local: SocketAddr,
+    pub(super) peer: SocketAddr,
+    pub(super) phase: Phase,
+    /// Why it broke, until one call has reported that.
+    pub(super) error: Option<Errno>,
+    pub(super) unread: VecDeque<u8>,
+    /// The bytes that were read since the peer last learnt of room.
+    pub(super) freed: usize,
+    /// The bytes that can be written.
+    pub(super) room: usize,
+    pub(super) has_finished: bool,
+    pub(super) has_peer_finished: bool,
+    pub(super) nodelay: bool,
+    is_probing: bool,
+    pub(super) readers: Waiters,
+    pub(super) writers: Waiters,
+}
+
+impl Connection {
+    fn new(local: SocketAddr, peer: SocketAddr, phase: Phase) -> Self {
+        Self {
+            local,
+            peer,
+            phase,
+            error: None,
+            unread: VecDeque::new(),
+            freed: 0,
+            room: WINDOW,
+            has_finished: false,
+            has_peer_finished: false,
+            nodelay: false,
+            is_probing: false,
+            readers: Waiters::default(),
+            writers: Waiters::default(),
+        }
+    }
+
+    /// Returns `true` once nothing more travels in either direction.
+    pub(super) fn is_over(&self) -> bool {
+        self.phase == Phase::Broken || self.has_finished && self.has_peer_finished
+    }
+
+    fn fail(&mut self, error: Errno) {
+        if !self.is_over() {
+            self.phase = Phase::Broken;
+            self.error = Some(error);
+            self.readers.wake();
+            self.writers.wake();
+        }
+    }
+}
+
+/// The connections that wait for a listener.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    pub(super) ends: VecDeque<End>,
+    pub(super) waiters: Waiters,
+}
+
+#[derive(Debug)]
+pub(super) struct Tcp {
+    pub(super) connections: BTreeMap<End, Connection>,
+    pub(super) listeners: BTreeMap<SocketAddr, Backlog>,
+    /// The number of the last connection that this process has dialled.
+    latest: u64,
+}
+
+impl Tcp {
+    pub(super) fn new(process: u32) -> Self {
+        Self {
+            connections: BTreeMap::new(),
+            listeners: BTreeMap::new(),
+            latest: u64::from(process) << 32,
+        }
+    }
+}
+
+impl State {
+    pub(super) fn dial(&mut self, to: SocketAddr) -> End {
+        let local = SocketAddr::new(self.ports.source_for(to.ip()), self.ports.next_ephemeral());
+        self.tcp.latest += 1;
+        let end = End {
+            connection: self.tcp.latest,
+            is_dialer: true,
+        };
+        let connection = Connection::new(local, to, Phase::Dialling);
+        self.tcp.connections.insert(end, connection);
+        self.redial(end, 0);
+        end
+    }
+
+    fn redial(&mut self, end: End, earlier: u32) {
+        let connection = self.tcp.connections.get_mut(&end);
+        let Some(connection) = connection.filter(|it| it.phase == Phase::Dialling) else {
+            return;
+        };
+        if earlier == DIALS {
+            return connection.fail(Errno::TIMED_OUT);
+        }
+        let (from, to) = (connection.local, connection.peer);
+        let connection = end.connection;
+        self.send(
+            to.ip(),
+            Packet::Dial {
+                connection,
+                from,
+                to,
+            },
+        );
+        let wait = Duration::from_secs(1 << earlier);
+        self.after(wait, move |state| state.redial(end, earlier + 1));
+    }
+
+    /// Sends a signal from one of this host's ends to the other.
+    pub(super) fn signal(&mut self, from: End, signal: Signal) {
+        let to = from.other();
+        let packet = Packet::Stream { to, signal };
+        match self.tcp.connections.get(&from) {
+            Some(connection) => self.send(connection.peer.ip().to_canonical(), packet),
+            // This process has both ends.
+            None if self.tcp.connections.contains_key(&to) => {
+                self.send(Ipv4Addr::LOCALHOST.into(), packet);
+            }
+            None => self.emit(packet),
+        }
+    }
+
+    pub(super) fn on_dial(&mut self, connection: u64, from: SocketAddr, to: SocketAddr) {
+        let end = End {
+            connection,
+            is_dialer: false,
+        };
+        let mut listeners = self.tcp.listeners.iter_mut();
+        let Some((&bound, backlog)) = listeners.find(|(bound, _)| covers(**bound, to)) else {
+            return self.signal(end, Signal::Refused);
+        };
+        if backlog.ends.len() > BACKLOG || self.tcp.connections.contains_key(&end) {
+            return;
+        }
+        backlog.ends.push_back(end);
+        backlog.waiters.wake();
+        let (local, peer) = (as_seen_by(bound, to), as_seen_by(bound, from));
+        let accepted = Connection::new(local, peer, Phase::Established);
+        self.tcp.connections.insert(end, accepted);
+        self.signal(end, Signal::Established);
+    }
+
+    pub(super) fn on_signal(&mut self, end: End, signal: Signal) {
+        let Some(connection) = self.tcp.connections.get_mut(&end) else {
+            if matches!(signal, Signal::Data(_) | Signal::Established) {
+                self.signal(end, Signal::Reset);
+            }
+            return;
+        };
+        match signal {
+            _ if connection.phase == Phase::Broken => {}
+            Signal::Established => {
+                connection.phase = Phase::Established;
+                connection.writers.wake();
+            }
+            Signal::Data(bytes) => {
+                connection.unread.extend(bytes);
+                connection.readers.wake();
+            }
+            Signal::Room => {
+                connection.room += ROOM;
+                connection.writers.wake();
+            }
+            Signal::Finish => {
+                connection.has_peer_finished = true;
+                connection.readers.wake();
+            }
+            Signal::Refused | Signal::Reset if connection.phase == Phase::Dialling => {
+                connection.fail(Errno::REFUSED);
+            }
+            // It answers a dial that was repeated.
+            Signal::Refused => {}
+            Signal::Reset if connection.has_peer_finished => connection.fail(Errno::BROKEN_PIPE),
+            Signal::Reset => connection.fail(Errno::RESET),
+            Signal::TimedOut => connection.fail(Errno::TIMED_OUT),
+        }
+    }
+
+    /// Probes the peer for as long as it leaves no room, so that a writer learns of a host that has rebooted.
+    pub(super) fn probe_while_full(&mut self, end: End) {
+        let connection = self.tcp.connections.get_mut(&end);
+        let is_due = |it: &&mut Connection| it.room == 0 && !it.is_probing && !it.is_over();
+        let Some(connection) = connection.filter(is_due) else {
+            return;
+        };
+        connection.is_probing = true;
+        self.after(PROBE_INTERVAL, move |state| {
+            if let Some(connection) = state.tcp.connections.get_mut(&end) {
+                connection.is_probing = false;
+                if connection.room == 0 && !connection.is_over() {
+                    state.signal(end, Signal::Established);
+                    state.probe_while_full(end);
+                }
+            }
+        });
+    }
+
+    /// Closes an end. The peer is reset if it `was_unaccepted`, or if bytes are unread.
+    pub(super) fn close(&mut self, end: End, was_unaccepted: bool) {
+        let Some(connection) = self.tcp.connections.get(&end) else {
+            return;
+        };
+        if connection.phase == Phase::Established && !connection.is_over() {
+            if was_unaccepted || !connection.unread.is_empty() {
+                self.signal(end, Signal::Reset);
+            } else if !connection.has_finished {
+                self.signal(end, Signal::Finish);
+            }
+        }
+        self.forget(end, false);
+    }
+
+    fn forget(&mut self, end: End, is_forgotten: bool) {
+        if let Some(mut connection) = self.tcp.connections.remove(&end) {
+            connection.readers.wake();
+            connection.writers.wake();
+            self.emit(Packet::Close { end, is_forgotten });
+        }
+    }
+
+    pub(super) fn close_listener(&mut self, addr: SocketAddr) {
+        let backlog = self.tcp.listeners.remove(&addr).unwrap_or_default();
+        for end in backlog.ends {
+            self.close(end, true);
+        }
+    }
+
+    /// Closes the sockets of a process that has ended. Without power, no peer is told.
+    pub(super) fn close_all(&mut self, has_lost_power: bool) {
+        let backlogs = mem::take(&mut self.tcp.listeners).into_values();
+        let unaccepted = Vec::from_iter(backlogs.flat_map(|backlog| backlog.ends));
+        for end in Vec::from_iter(self.tcp.connections.keys().copied()) {
+            if has_lost_power {
+                self.forget(end, true);
+            } else {
+                self.close(end, unaccepted.contains(&end));
+            }
+        }
+    }
+}

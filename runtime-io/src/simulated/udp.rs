@@ -1,0 +1,220 @@
+//! The datagram sockets of a host, and the handle to one.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::io;
+use std::net::SocketAddr;
+use std::task::{Context, Poll, ready};
+
+use serf_sim::hosting::Packet;
+use tokio::io::ReadBuf;
+
+use super::errno::Errno;
+use super::host::{Host, State, Waiters, ended};
+use super::ports::{as_seen_by, covers, destination};
+
+const MAX_PAYLOAD: usize = 65_507;
+
+/// Linux's default receive buffer, and about what it charges for each datagram beyond the payload.
+const RECEIVE_BUFFER: usize = 212_992;
+const OVERHEAD: usize = 768;
+
+#[derive(Debug, Default)]
+struct Socket {
+    peer: Option<SocketAddr>,
+    /// Each with its sender.
+    unread: VecDeque<(SocketAddr, Vec<u8>)>,
+    buffered: usize,
+    /// Whether the peer's port has turned out to be closed, until one call has reported that.
+    is_refused: bool,
+    readers: Waiters,
+}
+
+impl Socket {
+    fn check_refusal(&mut self) -> Result<(), Errno> {
+        if std::mem::take(&mut self.is_refused) {
+            return Err(Errno::REFUSED);
+        }
+        Ok(())
+    }
+}
+
+/// The sockets, by their addresses.
+#[derive(Debug, Default)]
+pub(super) struct Udp(BTreeMap<SocketAddr, Socket>);
+
+impl Udp {
+    fn receiver(&mut self, from: SocketAddr, to: SocketAddr) -> Option<&mut Socket> {
+        let (_, socket) = self.0.iter_mut().find(|(bound, _)| covers(**bound, to))?;
+        Some(socket).filter(|socket| socket.peer.is_none_or(|peer| peer == from))
+    }
+}
+
+impl State {
+    pub(super) fn on_datagram(&mut self, from: SocketAddr, to: SocketAddr, payload: Vec<u8>) {
+        let Some(socket) = self.udp.receiver(from, to) else {
+            return self.send(from.ip(), Packet::Unreachable { from: to, to: from });
+        };
+        if socket.buffered < RECEIVE_BUFFER {
+            socket.buffered += payload.len() + OVERHEAD;
+            socket.unread.push_back((from, payload));
+            socket.readers.wake();
+        }
+    }
+
+    pub(super) fn on_unreachable(&mut self, from: SocketAddr, to: SocketAddr) {
+        if let Some(socket) = self.udp.receiver(from, to).filter(|it| it.peer.is_some()) {
+            socket.is_refused = true;
+            socket.readers.wake();
+        }
+    }
+}
+
+/// The handle to a socket. Sending never waits: a full queue of the host drops the datagram.
+#[derive(Debug)]
+pub(crate) struct Datagrams {
+    host: Host,
+    bound: SocketAddr,
+}
+
+impl Datagrams {
+    pub(crate) fn bind(host: &Host, addr: SocketAddr) -> io::Result<Self> {
+        let state = &mut *host.lock();
+        let bound = state.ports.bind(addr, state.udp.0.keys().copied())?;
+        state.udp.0.insert(bound, Socket::default());
+        let host = host.clone();
+        Ok(Self { host, bound })
+    }
+
+    pub(crate) fn connect(&self, peer: SocketAddr) -> io::Result<()> {
+        let peer = destination(peer);
+        self.source_for(peer)?;
+        self.with(|socket| socket.peer = Some(peer))
+    }
+
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+        match self.with(|socket| socket.peer)? {
+            Some(peer) => Ok(as_seen_by(self.bound, self.source_for(peer)?)),
+            None => Ok(self.bound),
+        }
+    }
+
+    pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
+        let peer = self.with(|socket| socket.peer)?;
+        Ok(as_seen_by(self.bound, peer.ok_or(Errno::NOT_CONNECTED)?))
+    }
+
+    pub(crate) async fn send(&self, buf: &[u8]) -> io::Result<usize> {
+        self.try_send(buf)
+    }
+
+    pub(crate) fn try_send(&self, buf: &[u8]) -> io::Result<usize> {
+        let peer = self.with(|socket| socket.peer)?;
+        self.try_send_to(buf, peer.ok_or(Errno::NO_DESTINATION)?)
+    }
+
+    pub(crate) fn try_send_to(&self, buf: &[u8], to: SocketAddr) -> io::Result<usize> {
+        if buf.len() > MAX_PAYLOAD {
+            return Err(Errno::TOO_LONG.into());
+        }
+        let to = destination(to);
+        let from = self.source_for(to)?;
+        self.with(Socket::check_refusal)??;
+        let payload = buf.to_vec();
+        self.host
+            .lock()
+            .send(to.ip(), Packet::Datagram { from, to, payload });
+        Ok(buf.len())
+    }
+
+    pub(crate) fn poll_send_to(
+        &self,
+        _: &Context<'_>,
+        buf: &[u8],
+        to: SocketAddr,
+    ) -> Poll<io::Result<usize>> {
+        Poll::Ready(self.try_send_to(buf, to))
+    }
+
+    pub(crate) async fn recv(&self, buf: &mut [u8]) -> io::Result<usize> {
+        Ok(self.recv_from(buf).await?.0)
+    }
+
+    pub(crate) async fn recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        self.readable().await?;
+        self.try_recv_from(buf)
+    }
+
+    pub(crate) fn try_recv(&self, buf: &mut [u8]) -> io::Result<usize> {
+        Ok(self.try_recv_from(buf)?.0)
+    }
+
+    pub(crate) fn try_recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        let buf = &mut ReadBuf::new(buf);
+        let from = self.receive(buf)?;
+        Ok((buf.filled().len(), from))
+    }
+
+    pub(crate) fn poll_recv_from(
+        &self,
+        cx: &Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<SocketAddr>> {
+        ready!(self.poll_readable(cx))?;
+        Poll::Ready(self.receive(buf))
+    }
+
+    pub(crate) async fn readable(&self) -> io::Result<()> {
+        poll_fn(|cx| self.poll_readable(cx)).await
+    }
+
+    pub(crate) async fn writable(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn poll_readable(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
+        self.with(|socket| {
+            if socket.unread.is_empty() && !socket.is_refused {
+                return socket.readers.wait(cx);
+            }
+            Poll::Ready(Ok(()))
+        })?
+    }
+
+    fn receive(&self, buf: &mut ReadBuf<'_>) -> io::Result<SocketAddr> {
+        let from = self.with(|socket| {
+            socket.check_refusal()?;
+            let (from, payload) = socket.unread.pop_front().ok_or(Errno::WOULD_BLOCK)?;
+            socket.buffered -= payload.len() + OVERHEAD;
+            buf.put_slice(&payload[..payload.len().min(buf.remaining())]);
+            Ok::<_, Errno>(from)
+        })??;
+        Ok(as_seen_by(self.bound, from))
+    }
+
+    /// Returns the sender of a datagram to this address. A socket on the loopback reaches no other host.
+    fn source_for(&self, to: SocketAddr) -> Result<SocketAddr, Errno> {
+        let ports = &self.host.lock().ports;
+        match self.bound.ip() {
+            ip if ip.is_unspecified() => Ok((ports.source_for(to.ip()), self.bound.port()).into()),
+            ip if ip.is_loopback() && !ports.is_own(to.ip()) => Err(Errno::INVALID),
+            _ => Ok(self.bound),
+        }
+    }
+
+    fn with<T>(&self, access: impl FnOnce(&mut Socket) -> T) -> io::Result<T> {
+        let mut state = self.host.lock();
+        state
+            .udp
+            .0
+            .get_mut(&self.bound)
+            .map(access)
+            .ok_or_else(ended)
+    }
+}
+
+impl Drop for Datagrams {
+    fn drop(&mut self) {
+        self.host.lock().udp.0.remove(&self.bound);
+    }
+}

@@ -1,0 +1,222 @@
+//! A tokio runtime whose clock and tasks move only when it is told.
+//!
+//! A paused runtime advances its clock whenever it parks, so this one never parks. It runs one task at a time, and
+//! between two the future in `block_on` looks whether any are left.
+
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use futures_lite::future::yield_now;
+use serf_runtime::hosted::SimulatedStore;
+use serf_runtime::testing::panics::{self, Watch};
+use tokio::runtime::{Builder, Runtime, RuntimeMetrics};
+
+use crate::Result;
+use crate::executor::{LocalFuture, Trouble};
+use crate::log::timeline;
+use crate::wakers::Wakeup;
+
+/// The tasks that can run in one instant.
+const MOST_STEPS: u32 = 1_000_000;
+
+const BLOCKING: &str = "has used tokio's pool of threads: use `serf_io::fs` for files, `serf_io::net` for \
+    names, and `serf_io::task::spawn_blocking` for other work";
+
+const REAL_IO: &str = "; a simulated node has no real I/O: use `serf_io::net` for sockets, and \
+    `Handle::stop_requested` for signals";
+
+/// The waker of `main`.
+struct MainWaker {
+    is_woken: AtomicBool,
+    runtime: Arc<Wakeup>,
+}
+
+impl Wake for MainWaker {
+    fn wake(self: Arc<Self>) {
+        self.is_woken.store(true, Relaxed);
+        self.runtime.wake_by_ref();
+    }
+}
+
+/// A task that marks the end of tokio's queue. If it runs right after it was queued, the queue was empty.
+#[derive(Default)]
+struct Marker {
+    waker: OnceLock<Waker>,
+    has_run: AtomicBool,
+}
+
+impl Marker {
+    async fn run(self: Arc<Self>) {
+        poll_fn(|cx| {
+            self.waker.get_or_init(|| cx.waker().clone());
+            self.has_run.store(true, Relaxed);
+            Poll::Pending
+        })
+        .await
+    }
+
+    /// Returns `false` if it is still in the queue.
+    fn enqueue(&self) -> bool {
+        let is_new = self.has_run.swap(false, Relaxed);
+        if let Some(waker) = self.waker.get().filter(|_| is_new) {
+            waker.wake_by_ref();
+        }
+        is_new
+    }
+}
+
+/// How a run of the tasks has ended.
+pub(super) enum Stop {
+    Idle { has_worked: bool },
+    Ended(Result<(), Trouble>),
+}
+
+pub(super) struct Scheduler {
+    runtime: Runtime,
+    metrics: RuntimeMetrics,
+    /// It is not one of tokio's tasks, since it need not be `Send`.
+    main: LocalFuture,
+    main_waker: Arc<MainWaker>,
+    marker: Arc<Marker>,
+    has_started_thread: Arc<AtomicBool>,
+    /// tokio hands the panic of a task to its `JoinHandle`, which is usually dropped.
+    panics: Watch,
+}
+
+impl Scheduler {
+    #[cfg_attr(not(tokio_unstable), expect(unused_variables))]
+    pub(super) fn new(main: LocalFuture, wakeup: Arc<Wakeup>, seed: u64) -> Self {
+        let has_started_thread = Arc::new(AtomicBool::new(false));
+        let of_pool = Arc::clone(&has_started_thread);
+        let mut builder = Builder::new_current_thread();
+        builder.enable_time().start_paused(true);
+        builder.event_interval(1).global_queue_interval(1);
+        // Unlike the hooks for threads, this runs on the simulator's thread, and so at a point that repeats.
+        builder.thread_name_fn(move || {
+            of_pool.store(true, Relaxed);
+            "tokio-blocking".to_owned()
+        });
+        #[cfg(tokio_unstable)]
+        builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
+        let runtime = builder
+            .build()
+            .expect("a runtime without I/O needs no resource");
+        let marker = Arc::<Marker>::default();
+        runtime.spawn(Arc::clone(&marker).run());
+        Self {
+            metrics: runtime.metrics(),
+            runtime,
+            main,
+            main_waker: Arc::new(MainWaker {
+                is_woken: AtomicBool::new(true),
+                runtime: wakeup,
+            }),
+            marker,
+            has_started_thread,
+            panics: Watch::start(),
+        }
+    }
+
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.runtime.spawn(task);
+    }
+
+    /// Returns `true` if a task has been spawned or woken from outside of the runtime.
+    pub(super) fn has_ready_tasks(&self) -> bool {
+        self.metrics.global_queue_depth() > 0
+    }
+
+    /// Advances the clock, and runs the tasks until all of them wait.
+    pub(super) fn run(&mut self, time: Duration) -> Stop {
+        let mut has_worked = self.has_ready_tasks();
+        let Self {
+            runtime,
+            main,
+            main_waker,
+            marker,
+            ..
+        } = self;
+        let steps = async {
+            // This also fires the timers.
+            tokio::time::advance(time).await;
+            for _ in 0..MOST_STEPS {
+                SimulatedStore::note_step();
+                if main_waker.is_woken.swap(false, Relaxed) {
+                    has_worked = true;
+                    let waker = Waker::from(Arc::clone(main_waker));
+                    if let Poll::Ready(result) =
+                        main.as_mut().poll(&mut Context::from_waker(&waker))
+                    {
+                        return Stop::Ended(
+                            result.map_err(|error| Trouble::Error(error.to_string())),
+                        );
+                    }
+                }
+                let is_last = marker.enqueue();
+                yield_now().await;
+                if is_last && marker.has_run.load(Relaxed) && !main_waker.is_woken.load(Relaxed) {
+                    return Stop::Idle { has_worked };
+                }
+                has_worked = true;
+            }
+            Stop::Ended(Err(Trouble::Busy))
+        };
+        let stop = catch_unwind(AssertUnwindSafe(|| runtime.block_on(steps)));
+        if self.has_started_thread.load(Relaxed) {
+            return Stop::Ended(Err(Trouble::Foreign(BLOCKING)));
+        }
+        check_panics(&self.panics, stop).unwrap_or_else(|panic| Stop::Ended(Err(panic)))
+    }
+
+    /// Drops `main` and the tasks, as the end of `#[tokio::main]` does.
+    pub(super) fn exit(self) -> Result<(), Trouble> {
+        let Self {
+            runtime,
+            main,
+            panics,
+            ..
+        } = self;
+        let dropped = catch_unwind(AssertUnwindSafe(|| {
+            let context = runtime.enter();
+            drop(main);
+            drop(context);
+        }));
+        runtime.shutdown_background();
+        check_panics(&panics, dropped)
+    }
+
+    /// Drops them as a crash does.
+    pub(super) fn kill(self) {
+        let context = self.runtime.enter();
+        timeline::discard(self.main);
+        drop(context);
+        timeline::discard(Abandoned(Some(self.runtime)));
+    }
+}
+
+/// A runtime that is dropped without waiting for its threads, which may never end.
+struct Abandoned(Option<Runtime>);
+
+impl Drop for Abandoned {
+    fn drop(&mut self) {
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+/// Returns the result of the application's code, unless that or any task has panicked.
+fn check_panics<T>(panics: &Watch, result: std::thread::Result<T>) -> Result<T, Trouble> {
+    if let Some(panic) = panics.first() {
+        let signs = ["IO is disabled", "signal driver"];
+        let is_real_io = signs.iter().any(|sign| panic.text.contains(sign));
+        let advice = if is_real_io { REAL_IO } else { "" };
+        let text = format!("panicked at {}: {}{advice}", panic.location, panic.text);
+        return Err(Trouble::Panic(text));
+    }
+    result.map_err(|payload| Trouble::Panic(format!("panicked: {}", panics::text(&*payload))))
+}
