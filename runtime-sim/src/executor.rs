@@ -9,6 +9,7 @@ use std::task::{Context, Poll, Wake as _};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+use serf_runtime::hosted::SimulatedStore;
 use serf_runtime::testing::panics::{self, Watch};
 
 use crate::wakers::{Queue, Ready, TaskId, Wakeup};
@@ -41,6 +42,12 @@ pub(crate) enum Trouble {
     Panic(String),
     /// It is pending, and no waker is left.
     Abandoned,
+    /// Its runtime never becomes idle.
+    #[cfg(feature = "tokio")]
+    Busy,
+    /// What it does outside of the simulator's control.
+    #[cfg(feature = "tokio")]
+    Foreign(&'static str),
 }
 
 struct Task {
@@ -114,6 +121,7 @@ impl Executor {
         };
         let role = task.role;
         task.polls += 1;
+        SimulatedStore::note_step();
         task.wakeup.rearm();
         let waker = task.wakeup.lend();
         let polled = guard(&self.panics, || {

@@ -34,6 +34,8 @@ pub struct Simulation<S> {
     configure: Vec<Configure>,
     invariants: Vec<Invariant<S>>,
     after_healing: Vec<FinalCheck<S>>,
+    #[cfg(feature = "tokio")]
+    pub(crate) tokio: crate::on_tokio::Settings,
     #[cfg(feature = "report")]
     report: Option<std::path::PathBuf>,
 }
@@ -41,7 +43,8 @@ pub struct Simulation<S> {
 impl<S: 'static> Simulation<S> {
     /// Describes a service: `start` creates a node's state, which the test can then see, and `run` uses it.
     ///
-    /// Neither has to be `Send`. If `run` returns `Ok`, the node and its other tasks go on.
+    /// Neither has to be `Send`. If `run` returns `Ok` before it is asked to stop, the node and its other tasks go
+    /// on, except with `on_tokio`.
     pub fn new<E, F>(
         start: impl AsyncFn(Handle) -> Result<S, E> + 'static,
         run: impl AsyncFn(&S) -> Result<(), F> + 'static,
@@ -72,6 +75,8 @@ impl<S: 'static> Simulation<S> {
             configure: Vec::new(),
             invariants: Vec::new(),
             after_healing: Vec::new(),
+            #[cfg(feature = "tokio")]
+            tokio: crate::on_tokio::Settings::default(),
             #[cfg(feature = "report")]
             report: None,
         }
@@ -86,8 +91,9 @@ impl<S: 'static> Simulation<S> {
     /// Sets how long a service may take to stop. The default is 30 seconds.
     ///
     /// When the scenario makes a node leave or shut down, [`Handle::stop_requested`] completes first. The node then
-    /// works as before, until the service stops it or `run` returns. After this time it is killed. A service that has
-    /// never asked for the request is stopped at once.
+    /// works as before, until the service stops it. The process exits when `run` returns. After this time it is killed,
+    /// which fails the run unless a fault has hindered it. A service that has never asked for the request is stopped
+    /// at once.
     pub fn grace_period(mut self, grace_period: Duration) -> Self {
         self.grace_period = grace_period;
         self
@@ -141,7 +147,8 @@ impl<S: 'static> Simulation<S> {
     ///
     /// - a task panics;
     /// - the service returns an error, unless the simulator has stopped its node or makes it leave;
-    /// - the service starts on no node;
+    /// - the service starts on no node, or tries to join on all and succeeds on none;
+    /// - the service outlasts its [grace period](Self::grace_period);
     /// - a task can never finish, or keeps running without letting time pass;
     /// - the service is seen to use a timer, a task or a thread that does not come from its handle.
     ///
@@ -215,6 +222,8 @@ impl<S: 'static> Simulation<S> {
     ) -> (Report, World, Result<(), Failure>) {
         let mut bridge = Bridge::new(seed, self.launch);
         bridge.grace_period = self.grace_period;
+        #[cfg(feature = "tokio")]
+        let _scope = self.tokio.install(&mut bridge);
         let queue = Arc::clone(&bridge.executor.queue);
         let test = Rc::new(RefCell::new(Test {
             bridge,
@@ -232,6 +241,12 @@ impl<S: 'static> Simulation<S> {
             None => conclude(&test, self.after_healing, scenario, &mut world),
         };
         let clocks = test.borrow().bridge.clocks();
+        let futile_joins = test.borrow().bridge.futile_joins(&world);
+        if let (Err(failure), Some(remark)) =
+            (&mut ended, test.borrow().bridge.missing_join(&world))
+        {
+            failure.found += remark;
+        }
         test.borrow_mut().bridge.kill_all(&mut world);
         drop((entered, test));
 
@@ -239,13 +254,17 @@ impl<S: 'static> Simulation<S> {
             let found = "`start` has not returned on any node, so `run` was never called";
             ended = Err(world.failure("a service starts", found.to_owned()));
         }
+        if let Some(found) = futile_joins {
+            blame(&mut ended, "a service finds its cluster", found, &world);
+        }
         let remains = || foreign::remains(&queue, offspring.as_ref(), &world);
-        if let Some(found) = companion.or_else(remains) {
-            match &mut ended {
-                Ok(()) => ended = Err(world.failure(foreign::EXPECTED, found)),
-                Err(failure) if failure.found.contains(foreign::ADVICE) => {}
-                Err(failure) => failure.found += &format!("; the likely cause: {found}"),
-            }
+        let has_advice = |failure: &Failure| {
+            failure.expected == foreign::EXPECTED || failure.found.contains(foreign::ADVICE)
+        };
+        if let Some(found) = companion.or_else(remains)
+            && !ended.as_ref().is_err_and(has_advice)
+        {
+            blame(&mut ended, foreign::EXPECTED, found, &world);
         }
         if is_strict
             && ended.is_ok()
@@ -254,6 +273,14 @@ impl<S: 'static> Simulation<S> {
             ended = Err(world.failure(CONCLUSIVE, found));
         }
         (report, world, ended)
+    }
+}
+
+/// Fails a run for something that was found at its end, or adds that to the failure that it has.
+fn blame(ended: &mut Result<(), Failure>, expected: &str, found: String, world: &World) {
+    match ended {
+        Ok(()) => *ended = Err(world.failure(expected, found)),
+        Err(failure) => failure.found += &format!("; the likely cause: {found}"),
     }
 }
 

@@ -13,7 +13,8 @@ use super::timeline::{self, Place};
 /// The bytes of a payload that a line shows.
 const SHOWN: usize = 60;
 
-struct Quoted<'a>(&'a [u8]);
+/// Shows the beginning of a payload.
+pub(crate) struct Quoted<'a>(pub(crate) &'a [u8]);
 
 impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -74,6 +75,7 @@ pub(crate) fn command(command: Accepted<'_>) {
         }
         Accepted::SetTags { .. } => did(format_args!("changed its tags"), &[]),
         Accepted::Join { .. } => did(format_args!("began to join"), &[]),
+        Accepted::JoinWithoutAddress => did(format_args!("found no address for its seeds"), &[]),
         Accepted::Leave => did(format_args!("began to leave"), &[]),
         Accepted::ForceLeave { member } => did(format_args!("forced {member} to leave"), &[]),
         _ => {}

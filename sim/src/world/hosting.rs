@@ -11,6 +11,10 @@ use std::time::Duration;
 
 use serf_core::{Action, Instant, Name, Node, StreamId, StreamInput};
 
+#[cfg(feature = "internal")]
+use super::own_sockets::OwnSockets;
+#[cfg(feature = "internal")]
+pub use super::own_sockets::{End, Packet, Sent, Signal};
 use super::{Operation, What, World};
 use crate::hosts::State;
 
@@ -48,6 +52,8 @@ pub(super) struct Hosting {
     notices: VecDeque<(usize, Notice)>,
     /// When the application runs next, unless a notice comes first.
     pub(super) deadline: Instant,
+    #[cfg(feature = "internal")]
+    pub(super) sockets: OwnSockets,
 }
 
 impl Hosting {
@@ -56,6 +62,8 @@ impl Hosting {
             application: None,
             notices: VecDeque::new(),
             deadline: Instant::FAR_FUTURE,
+            #[cfg(feature = "internal")]
+            sockets: OwnSockets::default(),
         }
     }
 }
@@ -139,7 +147,7 @@ impl World {
     }
 
     /// Runs the application if it is due.
-    pub(super) fn run_application(&mut self) {
+    pub(crate) fn run_application(&mut self) {
         if let Some(application) = self.hosting.application
             && self.hosting.deadline <= self.now()
         {
@@ -152,8 +160,8 @@ impl World {
 
 /// The process of one node, as its application sees it.
 pub struct Process<'a> {
-    world: &'a mut World,
-    node: usize,
+    pub(super) world: &'a mut World,
+    pub(super) node: usize,
 }
 
 impl Process<'_> {
@@ -236,7 +244,9 @@ impl Process<'_> {
 
     /// Reports that the application finds its cluster by itself. After a restart it then gets no help.
     pub fn record_own_join(&mut self) {
-        self.world.hosts[self.node].joins_itself = true;
+        let host = &mut self.world.hosts[self.node];
+        host.joins_itself = true;
+        host.rejoin.seeds.clear();
     }
 
     /// Sets whether each drain of the node leaves a notice.
@@ -283,8 +293,19 @@ impl Process<'_> {
     /// Returns `true` while nothing can be saved.
     #[must_use]
     pub fn is_disk_full(&self) -> bool {
-        let disk = self.world.hosts[self.node].disk.as_ref();
-        disk.is_some_and(|disk| disk.full)
+        self.world.hosts[self.node].tenant.disk_full_until == Instant::FAR_FUTURE
+    }
+
+    /// Returns how often the host has come back with an empty disk.
+    #[must_use]
+    pub fn lost_disks(&self) -> u64 {
+        self.world.hosts[self.node].tenant.lost_disks
+    }
+
+    /// Returns how often the host has lost its power.
+    #[must_use]
+    pub fn power_losses(&self) -> u64 {
+        self.world.hosts[self.node].tenant.power_losses
     }
 
     /// Saves the node's key-value state now. Returns `false` if that is not possible.
