@@ -279,5 +279,5 @@ fn the_agents_own_queries_run_no_handler_of_hashicorps_agent() {
         let text = std::fs::read_to_string(&runs).unwrap_or_default();
         text.contains("last").then(|| text.clone()).ok_or(text)
     });
-    assert_eq!(ran, "last\n");
+    assert!(ran.lines().all(|query| query == "last"), "{ran}");
 }

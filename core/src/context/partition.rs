@@ -16,6 +16,9 @@ use crate::time::Instant;
 /// Probe intervals within which returns and refutations belong to the same partition.
 const EPISODE_PROBES: u32 = 15;
 
+/// Probe intervals for which two sides are healing if their link shows no sign of load.
+const HEALING_PROBES: u32 = 12;
+
 /// Fewer members than this on either side do not fill a link.
 const SMALLEST_SIDE: usize = 3;
 
@@ -23,8 +26,8 @@ const WORD_BITS: usize = u64::BITS as usize;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Partition {
-    /// When the two sides last showed that they are catching up.
-    healing_at: Option<Instant>,
+    /// Until then, two sides are catching up with each other.
+    healing_until: Instant,
     /// When a failed member last returned, and when one last did so within a probe interval of another.
     return_at: Option<Instant>,
     reunion_at: Option<Instant>,
@@ -74,8 +77,7 @@ impl Partition {
     /// Returns `true` while two sides are catching up with each other.
     #[inline]
     pub(super) fn is_healing(&self, cx: &Cx) -> bool {
-        let is_recent = |at| cx.now.since(at) < cx.params.probe_interval * PEER_MEMORY_PROBES;
-        self.healing_at.is_some_and(is_recent)
+        cx.now < self.healing_until
     }
 }
 
@@ -85,6 +87,10 @@ impl Cx {
         let earlier = self.partition.return_at.replace(self.now);
         if earlier.is_some_and(|at| self.now.since(at) < self.params.probe_interval) {
             self.partition.reunion_at = Some(self.now);
+            // The link may have failed again.
+            if self.partition.is_healing(self) {
+                self.heal_for(HEALING_PROBES);
+            }
         }
         self.continue_episode(|episode| {
             episode.returned_count += usize::from(!episode.has_returned(slot));
@@ -108,8 +114,22 @@ impl Cx {
     /// Notes that a piece of a backlog has arrived.
     pub(crate) fn on_backlog(&mut self) {
         if self.partition.is_healing(self) {
-            self.partition.healing_at = Some(self.now);
+            self.heal_for(PEER_MEMORY_PROBES);
         }
+    }
+
+    /// Notes a late ack, or a warning of one. That counts like a backlog at first, but a sick member must not keep two
+    /// sides healing for good.
+    pub(super) fn on_sign_of_load(&mut self) {
+        let limit = self.partition.episode.end + self.params.probe_interval * PEER_MEMORY_PROBES;
+        if self.now < limit {
+            self.on_backlog();
+        }
+    }
+
+    fn heal_for(&mut self, probes: u32) {
+        let until = self.now + self.params.probe_interval * probes;
+        self.partition.healing_until = self.partition.healing_until.max(until);
     }
 
     /// Changes the episode, or a new one if that is over. Its end is fixed, so that the churn of a large cluster
@@ -126,7 +146,7 @@ impl Cx {
         }
         change(&mut self.partition.episode);
         if self.partition.episode.has_two_sides() {
-            self.partition.healing_at = Some(self.now);
+            self.heal_for(HEALING_PROBES);
         }
     }
 }

@@ -66,6 +66,7 @@ impl Members {
     ) {
         for &slot in slots {
             self.suspicions.remove(slot);
+            self.flapping.forget(slot);
         }
         let forgotten: BTreeSet<Slot> = slots.iter().copied().collect();
         self.rounds.drop_if(|slot| forgotten.contains(&slot));

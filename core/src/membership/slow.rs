@@ -14,9 +14,7 @@ impl Members {
     pub(crate) fn slow_peers(&self, cx: &Cx) -> Vec<SlowPeer> {
         let mut slow = Vec::new();
         for member in self.live_if(cx.has_late_peers()) {
-            if let Some(round_trip) = cx.late_round_trip(member.addr)
-                && member.name != cx.name
-            {
+            if let Some(round_trip) = cx.late_round_trip(member.addr) {
                 let member = member.name.clone();
                 slow.push(SlowPeer { member, round_trip });
             }

@@ -7,7 +7,7 @@ use crate::time::Instant;
 use crate::wire::Wires;
 
 impl Node {
-    /// Does nothing. A warning of a lag counts only in an outage, so no experiment needs to mute it.
+    /// Does nothing. A warning of a lag protects a suspect only in an outage, so no experiment needs to mute it.
     #[cfg(feature = "internal")]
     #[doc(hidden)]
     pub const fn mute_lag_warnings(&mut self) {}

@@ -83,6 +83,11 @@ impl Node {
         if came || updated {
             self.broadcast.on_return(id());
         }
+        let is_new_process =
+            cause == Cause::Restarted || matches!(before, None | Some(State::Left));
+        if is_new_process && let Some(record) = self.members.get(slot) {
+            self.cx.forget_delay(record.profile.addr);
+        }
         if cause == Cause::Restarted
             && let Some(record) = self.members.get(slot)
         {

@@ -99,7 +99,7 @@ impl Node {
     pub(super) fn repair_gaps(&mut self) {
         let age = gap_delay(&self.cx);
         let now = self.cx.now;
-        let timeout = self.cx.time_of_probes(GAP_TIMEOUT_PROBES);
+        let timeout = self.cx.patience_of_probes(GAP_TIMEOUT_PROBES);
         if self.repair.may_give_up_gaps(&self.cx) {
             self.events.log.expire(timeout, now);
         }

@@ -68,7 +68,7 @@ impl Detector {
         let may_be_missing = table.count(State::Suspect) + table.count(State::Dead);
         let missing = || {
             let all = table.iter().filter(|(_, record)| is_missing(record));
-            all.count().saturating_sub(members.replaced())
+            all.count().min(may_be_missing - members.replaced())
         };
         if !cx.is_running() || reached > may_be_missing || reached > missing() {
             Side::Majority

@@ -130,7 +130,7 @@ impl Fetches {
         let budget = self.budget(topic, peer);
         let is_slow = cx.may_have_full_link() || !cx.peer_delay(peer).is_zero();
         let timeout = if self.awaits_summary(topic, peer) || is_slow {
-            silence(cx)
+            silence(peer, cx)
         } else {
             cx.params.probe_timeout
         };
@@ -175,7 +175,7 @@ impl Fetches {
 
         for fetch in self.fetches.iter_mut().filter(is_answered) {
             fetch.receiving_since.get_or_insert(cx.now);
-            fetch.deadline = cx.now + silence(cx);
+            fetch.deadline = cx.now + silence(peer, cx);
         }
     }
 
@@ -213,13 +213,15 @@ impl Fetches {
             is_overtaken: false,
             began: cx.now,
             receiving_since: None,
-            deadline: cx.now + silence(cx),
+            deadline: cx.now + silence(peer, cx),
         });
     }
 }
 
-fn silence(cx: &Cx) -> Duration {
-    cx.time_of_probes(SILENCE_PROBES)
+fn silence(peer: SocketAddr, cx: &Cx) -> Duration {
+    cx.time_of_probes(1)
+        .max(cx.params.probe_interval + cx.peer_lag(peer))
+        * SILENCE_PROBES
 }
 
 #[cfg(test)]

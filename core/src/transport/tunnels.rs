@@ -4,8 +4,8 @@
 //! length of two bytes, and keeps its own label and encryption. The acceptor sends an empty one, to accept.
 //!
 //! A tunnel carries both directions, because a firewall may let only one end dial. The exception is a dialler whose
-//! connection does not come from its advertised address. It gets its answers on a tunnel to that address, so it fails if the
-//! address is wrong.
+//! connection does not come from its advertised IP address. It gets its answers on a tunnel to that address, so it fails if
+//! that is wrong.
 //!
 //! A tunnel may lose datagrams like any other path. It is closed after `stream_timeout`, so that a driver can bound it
 //! like every other stream. It is dialled again on demand, and beforehand if the acceptor has used it.
@@ -83,11 +83,17 @@ impl Tunnel {
     fn renewal(&self, cx: &Cx) -> Option<Instant> {
         // The successor must be open before the acceptor retires this one.
         let lead = cx.params.stream_timeout / 8;
-        (self.role
-            == End::Dialler {
-                needs_successor: true,
-            })
-        .then(|| cx.now.max(self.retirement(cx) - lead))
+        self.needs_successor()
+            .then(|| cx.now.max(self.retirement(cx) - lead))
+    }
+
+    const fn needs_successor(&self) -> bool {
+        matches!(
+            self.role,
+            End::Dialler {
+                needs_successor: true
+            }
+        )
     }
 
     fn write(&mut self, id: StreamId, bytes: Vec<u8>, cx: &mut Cx) {
@@ -241,8 +247,13 @@ impl Transport {
                 if let StreamInput::Data(refusal) = input {
                     cx.counters.stream_bytes_received += refusal.len() as u64;
                 }
-                self.tunnels.remove(&id);
                 close(id, cx);
+                // An acceptor with a shorter `stream_timeout` closes a tunnel before its renewal.
+                if let Some(closed) = self.tunnels.remove(&id)
+                    && closed.needs_successor()
+                {
+                    self.dial_successor(id, &closed.peer, cx);
+                }
             }
         }
         None
@@ -261,7 +272,7 @@ impl Transport {
         });
     }
 
-    /// Dials the successors that are due, unless a later tunnel to the same peer exists.
+    /// Dials the successors that are due.
     fn renew_tunnels(&mut self, cx: &mut Cx) {
         let mut due = Vec::new();
         for (&id, tunnel) in &mut self.tunnels {
@@ -277,14 +288,19 @@ impl Transport {
             }
         }
         for (id, peer) in due {
-            let mut later = self.tunnels.range(id..).filter(|(other, _)| **other != id);
-            let is_successor = |tunnel: &Tunnel| {
-                tunnel.peer.view_share == peer.view_share
-                    && matches!(tunnel.role, End::Dialler { .. })
-            };
-            if !later.any(|(_, tunnel)| is_successor(tunnel)) {
-                self.dial_tunnel(&peer, empty_datagram(), cx);
-            }
+            self.dial_successor(id, &peer, cx);
+        }
+    }
+
+    /// Dials a peer, unless that has been done since the tunnel `id`.
+    fn dial_successor(&mut self, id: StreamId, peer: &Arc<Profile>, cx: &mut Cx) {
+        let is_successor = |(&other, tunnel): (&StreamId, &Tunnel)| {
+            other > id
+                && tunnel.peer.view_share == peer.view_share
+                && matches!(tunnel.role, End::Dialler { .. })
+        };
+        if !self.tunnels.iter().any(is_successor) {
+            self.dial_tunnel(peer, empty_datagram(), cx);
         }
     }
 

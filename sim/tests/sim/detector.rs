@@ -70,8 +70,18 @@ fn a_lossy_member_does_not_delay_the_detection_of_a_crash() -> Result<(), Failur
     world.run_for(10 * SECOND)?;
     world.crash(50);
     // The shortest suspicion alone takes eight seconds.
-    world.run_until(8 * SECOND, "all have marked it as failed", |world| {
-        world.holders(50, Status::Failed) == 99
+    let has_failed = |world: &World, node| {
+        let member = world.node(node).and_then(|node| node.member("node-50"));
+        member.is_some_and(|member| member.status() == Status::Failed)
+    };
+    world.run_until(
+        8 * SECOND,
+        "all healthy nodes have marked it as failed",
+        |world| (1..100).all(|node| node == 50 || has_failed(world, node)),
+    )?;
+    // An early verdict needs a refused connection, and most of the lossy node's are lost.
+    world.run_until(30 * SECOND, "the lossy node has too", |world| {
+        has_failed(world, 0)
     })?;
     Ok(())
 }

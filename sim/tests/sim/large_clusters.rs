@@ -265,16 +265,20 @@ fn a_short_timeout_of_one_node_shortens_no_other_tolerance() {
 }
 
 #[test]
-fn a_member_that_stalls_all_the_time_is_suspected() -> Result<(), Failure> {
+fn a_member_that_stalls_all_the_time_is_named_by_all_and_does_not_fail() -> Result<(), Failure> {
     let mut world = World::builder(1).nodes(40).joined().build();
+    let mut has_named = [false; 40];
     for _ in 0..20 {
         world.pause(7);
         world.run_for(Duration::from_millis(2_200))?;
         world.resume(7);
         world.run_for(Duration::from_millis(1_500))?;
+        for (node, has_named) in has_named.iter_mut().enumerate() {
+            let slow = world.node(node).unwrap().reachability().slow_peers;
+            *has_named |= slow.iter().any(|peer| peer.member == *world.name(7));
+        }
     }
-    let observer = world.node(0).unwrap().counters();
-    assert!(observer.suspicions >= 4, "{}", observer.suspicions);
-    assert_eq!(observer.burials, 0);
+    assert_eq!(has_named.iter().filter(|it| **it).count(), 39);
+    assert_eq!(world.node(0).unwrap().counters().burials, 0);
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! A node's own health on links, and the members that have declared theirs to be poor.
 //!
 //! In a large cluster most parents have never sent to their child. Each would find out anew that it is sick, with
-//! retransmissions and searches that overload it further. The member sees trouble with all of its peers, so it says so once.
+//! retransmissions and searches that overload it further. The member sees trouble with all of its peers, so it tells the cluster.
 //! That makes it a leaf of the tree, and the last choice as a root, a helper or a relay.
 
 use alloc::collections::BTreeMap;
@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::allowance::Allowance;
 use super::records::MAX_PEERS;
-use super::{MAX_LAG_PROBES, TIMEOUT_MARGIN};
+use super::{MAX_LAG_PROBES, PEER_MEMORY_PROBES, TIMEOUT_MARGIN};
 use crate::context::Cx;
+use crate::time::Instant;
 
 /// The number of acks over which the averages are taken.
 const SAMPLES: u32 = 16;
@@ -35,21 +36,41 @@ pub(super) struct Ailing {
     round_trip: Duration,
     /// The sender of the last ack. Its retransmissions are acknowledged in a row, and count once.
     latest: Option<SocketAddr>,
+    /// When the last late ack or tick has come. Those that end one pause count once.
+    late_at: Instant,
     /// The timeouts that members have asked for, including this node.
     declared: BTreeMap<SocketAddr, Allowance>,
+    /// The delay that this node has last asked for, while its peers remember all of it.
+    asked: Allowance,
 }
 
 impl Ailing {
     /// Notes an ack. Its `weight` is one if it has waited or needed a retransmission, two if it was late, and otherwise zero.
     #[inline]
-    pub(super) fn on_ack(&mut self, from: SocketAddr, round_trip: Duration, weight: u32) {
+    pub(super) fn on_ack(
+        &mut self,
+        from: SocketAddr,
+        round_trip: Duration,
+        weight: u32,
+        now: Instant,
+    ) {
         let is_calm = self.trouble == 0 && weight == 0;
         if !is_calm && self.latest.replace(from) != Some(from) {
-            self.add(round_trip, weight);
+            self.add(round_trip, weight, now);
         }
     }
 
-    fn add(&mut self, round_trip: Duration, weight: u32) {
+    pub(super) fn forget(&mut self, member: SocketAddr) {
+        self.declared.remove(&member);
+    }
+
+    fn add(&mut self, round_trip: Duration, weight: u32, now: Instant) {
+        if weight > 1 {
+            if now.since(self.late_at) < TIMEOUT_MARGIN {
+                return;
+            }
+            self.late_at = now;
+        }
         self.trouble -= self.trouble.div_ceil(SAMPLES);
         self.trouble += 100 * weight;
         self.round_trip = round_trip.max(self.round_trip - self.round_trip / SAMPLES);
@@ -62,7 +83,7 @@ impl Cx {
     #[inline]
     pub(crate) fn on_late_tick(&mut self, late: Duration) {
         if late > self.params.probe_timeout / 2 && self.allows_for_delays() {
-            self.delays.ailing.add(late, 2);
+            self.delays.ailing.add(late, 2, self.now);
         }
     }
 
@@ -87,16 +108,19 @@ impl Cx {
         }
         let delay = (ailing.round_trip * 2).min(self.params.probe_interval * MAX_LAG_PROBES);
         let is_due = if self.is_ailing(self.addr) {
-            // A distant node would repeat this for ever, so only one whose round trips keep growing asks for more.
-            let granted = self
-                .peer_delay(self.addr)
+            // A node that is merely distant would otherwise repeat this for ever.
+            let granted = ailing
+                .asked
+                .at(self.now)
                 .max(self.params.probe_interval * 3 / 2);
             delay > granted * 2
         } else {
             ailing.declared.len() < MAX_PEERS.min(members / MEMBERS_PER_AILING)
         };
         (is_due && self.may_speak_among(members)).then(|| {
-            self.on_declaration(self.addr, delay);
+            let memory = self.params.probe_interval * PEER_MEMORY_PROBES;
+            self.delays.ailing.asked.raise(delay, memory, self.now);
+            self.on_declaration(self.addr, delay.min(self.params.probe_timeout));
             delay
         })
     }

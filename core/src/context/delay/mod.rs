@@ -46,7 +46,7 @@ use crate::time::Instant;
 /// The least that a timeout adds to the round-trip time. It absorbs scheduling delays.
 pub(crate) const TIMEOUT_MARGIN: Duration = Duration::from_millis(20);
 
-/// Probe intervals for which a node remembers how a peer has answered, an outage, and the end of a partition.
+/// Probe intervals for which a node remembers how a peer has answered, an outage, and the load after a partition.
 pub(crate) const PEER_MEMORY_PROBES: u32 = 30;
 
 /// The longest lag, in probe intervals.
@@ -122,15 +122,13 @@ impl Cx {
             return false;
         }
         let is_late = round_trip > self.params.probe_timeout;
-
         let is_sick = self.is_sick(from);
         let is_troubled = is_late || seen != Seen::Nothing;
         if !(is_sick && is_troubled) {
-            self.delays.ailing.on_ack(
-                from.addr,
-                round_trip,
-                u32::from(is_troubled) + u32::from(is_late),
-            );
+            let weight = u32::from(is_troubled) + u32::from(is_late);
+            self.delays
+                .ailing
+                .on_ack(from.addr, round_trip, weight, self.now);
         }
         if !is_late && seen != Seen::Queue {
             self.delays.prompt_at = self.now;
@@ -140,7 +138,10 @@ impl Cx {
             }
             return false;
         }
-        self.counters.late_acks += u64::from(is_late);
+        if is_late {
+            self.counters.late_acks += 1;
+            self.on_sign_of_load();
+        }
         let was_lagging = !self.peer_lag(from.addr).is_zero();
         let delay = self.delay_after(round_trip);
         let interval = self.params.probe_interval;
@@ -199,6 +200,12 @@ impl Cx {
         self.delays.outage_at = Some(self.now);
     }
 
+    /// Forgets the delay of a member whose process is new.
+    pub(crate) fn forget_delay(&mut self, peer: SocketAddr) {
+        self.delays.ailing.forget(peer);
+        self.delays.records.forget(peer, self.now);
+    }
+
     /// Frees the memory of delays that have ended, and of pings that no queue can still hold.
     pub(crate) fn reap_delays(&mut self) {
         let longest = self.params.probe_interval * 2 * MAX_LAG_PROBES;
@@ -237,10 +244,11 @@ impl Cx {
 
     #[inline]
     fn site_delay(&self, to: Place) -> Duration {
+        let own = self.delays.records.of_site(to.region, self.now);
         if to.is_across || self.is_in_outage() {
-            self.shared_delay()
+            own.max(self.shared_delay())
         } else {
-            self.delays.records.of_site(to.region, self.now)
+            own
         }
     }
 
@@ -283,11 +291,15 @@ impl Cx {
 
     /// Returns `true` if acks have shown that the link to some site is full.
     pub(crate) fn has_full_link(&self) -> bool {
-        let delay = match self.doubts_network() {
-            true => self.shared_delay(),
-            false => self.delays.records.of_slowest_site(self.now),
-        };
-        !self.lag_at(delay).is_zero()
+        !self.lag_of_full_link().is_zero()
+    }
+
+    fn lag_of_full_link(&self) -> Duration {
+        let slowest = self.delays.records.of_slowest_site(self.now);
+        match self.doubts_network() {
+            true => self.lag_at(slowest.max(self.shared_delay())),
+            false => self.lag_at(slowest),
+        }
     }
 
     /// Returns `true` if the link to some site is full, or is expected to fill.
@@ -295,11 +307,15 @@ impl Cx {
         self.expects_lag() || self.has_full_link()
     }
 
-    /// Returns how long this many probes take if their peers lag. It is for waits that hold up no healthy member.
+    /// Returns how long this many probes take over a full link, if there is one. It is for waits without a single peer.
     #[inline]
     pub(crate) fn time_of_probes(&self, probes: u32) -> Duration {
-        let lag = self.lag_at(self.shared_delay());
-        (self.params.probe_interval + lag) * probes
+        (self.params.probe_interval + self.lag_of_full_link()) * probes
+    }
+
+    /// Returns the same for the wait before events are given up. That cannot be undone, so any two late peers lengthen it.
+    pub(crate) fn patience_of_probes(&self, probes: u32) -> Duration {
+        (self.params.probe_interval + self.lag_at(self.shared_delay())) * probes
     }
 
     /// Returns the longest delay that several peers have shown, here or to another node.

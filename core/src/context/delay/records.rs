@@ -146,6 +146,12 @@ impl Records {
         was_slow
     }
 
+    pub(super) fn forget(&mut self, addr: SocketAddr, now: Instant) {
+        if self.peers.remove(&addr).is_some() {
+            self.derive_shared(now);
+        }
+    }
+
     /// Forgets the peers whose delay has ended.
     pub(super) fn reap(&mut self, now: Instant) {
         self.peers.retain(|_, peer| !peer.at(now).is_zero());

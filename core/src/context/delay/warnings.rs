@@ -1,7 +1,8 @@
 //! Tells a large cluster about a delay that only a few of its nodes have measured.
 //!
 //! A full link drops most acks, and the rest take seconds. Some nodes would thus see no late one before a suspicion
-//! ends. A warning counts like the late acks of two peers: only in an outage, or across a partition that has just healed.
+//! ends. A warning counts like the late acks of two peers, so it delays a failure only in an outage, or across a partition
+//! that has just healed.
 
 use core::time::Duration;
 
@@ -40,6 +41,7 @@ impl Cx {
 
     /// Handles a warning of the lag that a member has measured. A queue that is filling will delay acks further.
     pub(crate) fn on_lag_warning(&mut self, lag: Duration) {
+        self.on_sign_of_load();
         let interval = self.params.probe_interval;
         let lag = (lag * 2).min(interval * MAX_LAG_PROBES / 2);
         let warnings = &mut self.delays.warnings;

@@ -38,6 +38,10 @@ impl Flapping {
         self.0.get(&slot).is_some_and(is_recent)
     }
 
+    pub(crate) fn forget(&mut self, slot: Slot) {
+        self.0.remove(&slot);
+    }
+
     pub(crate) fn reap(&mut self, cx: &Cx) {
         self.0
             .retain(|_, at| cx.now.since(*at) < cx.params.flap_timeout);
