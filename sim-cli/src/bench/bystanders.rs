@@ -31,13 +31,13 @@ const HEADS: [&str; 13] = [
 
 const LEGEND: &str = "
 Only what the healthy members, the bystanders, see of each other counts.
-  p50, p99, max  milliseconds until the last bystander has an event; `inf` if it never does
+  p50, p99, max  milliseconds until the last bystander has an event; `inf` if it never does, or is refused
   asked          bystanders that receive a query within a second
   detect         seconds until all bystanders have marked a killed member as failed: the median of three
   false          times that a bystander marks a healthy member as failed
   flaps          times that a sick member returns from failed at a bystander, per minute
-  verdict        passed: no check failed, `false` is 0, p99 is at most 200 ms (400 ms from 1,000 nodes on), and `detect`
-                 is at most 1.5 times the median of `calm`. Only a baseline judges the other figures.
+  verdict        passed: no check failed, `false` is 0, `max` is finite, p99 is at most 200 ms (400 ms from 1,000 nodes
+                 on), and `detect` is at most 1.5 times the median of `calm`. Only a baseline judges the other figures.
                  A missed target with --beside fails only its row
 ";
 
@@ -257,6 +257,9 @@ impl<'a> Row<'a> {
                 "p99 is {:.0} ms, expected {most} ms at most",
                 self.p99_ms
             ));
+        }
+        if self.max_ms.is_infinite() {
+            missed.push("an event was refused, or did not reach all".to_owned());
         }
         if self.false_failures > 0 {
             missed.push(format!(

@@ -272,10 +272,13 @@ fn a_member_that_stalls_all_the_time_is_named_by_all_and_does_not_fail() -> Resu
         world.pause(7);
         world.run_for(Duration::from_millis(2_200))?;
         world.resume(7);
-        world.run_for(Duration::from_millis(1_500))?;
-        for (node, has_named) in has_named.iter_mut().enumerate() {
-            let slow = world.node(node).unwrap().reachability().slow_peers;
-            *has_named |= slow.iter().any(|peer| peer.member == *world.name(7));
+        // A prompt ack ends the report, so it can be brief.
+        for _ in 0..150 {
+            world.run_for(Duration::from_millis(10))?;
+            for (node, has_named) in has_named.iter_mut().enumerate() {
+                let slow = world.node(node).unwrap().reachability().slow_peers;
+                *has_named |= slow.iter().any(|peer| peer.member == *world.name(7));
+            }
         }
     }
     assert_eq!(has_named.iter().filter(|it| **it).count(), 39);
