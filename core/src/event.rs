@@ -148,7 +148,7 @@ pub enum Event {
     /// A member, possibly this node, sent a request. Answer it with [`Node::reply`](crate::Node::reply).
     Request(Request),
     /// The [send time](UserEvent::sent_micros) of a coalesced event that was delivered without one,
-    /// because a legacy member had relayed it. This is not a second delivery: pass it to
+    /// because a legacy member had rebroadcast it. This is not a second delivery: pass it to
     /// [`UserCoalescer::date`](crate::coalesce::UserCoalescer::date), or ignore it.
     UserEventDated(UserEvent),
     /// Another member has asked to read or change this node's keyring. The operation may still fail.

@@ -43,7 +43,7 @@ fn a_chain_says_where_the_event_waited() {
 }
 
 #[test]
-fn a_dead_relay_is_found_among_many_nodes() {
+fn a_dead_forwarder_is_found_among_many_nodes() {
     let faults = "fault = [{ at = '19999ms', power_off.nodes = '1..9' }, { at = '19999ms', pause.nodes = 150 }]";
     let (chain, text) = explained(200, &format!("{faults}\n{EVENTS}"));
     assert!(text.contains("dropped: the receiver is down"), "{text}");

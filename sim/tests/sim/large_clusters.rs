@@ -158,7 +158,7 @@ fn a_zone_behind_a_rejecting_firewall_does_not_look_like_one_crash() {
 }
 
 #[test]
-fn a_relay_that_has_paused_before_is_bypassed_as_soon_as_any_other() -> Result<(), Failure> {
+fn a_forwarder_that_has_paused_before_is_bypassed_as_soon_as_any_other() -> Result<(), Failure> {
     // Node 1 is the first child of node 0. Each event before its failure gives their link a new sample.
     for events in [0, 20, 35, 40] {
         let mut world = World::builder(0).nodes(60).joined().build();

@@ -1,7 +1,7 @@
 //! Signed events and queries; `docs/guides/operating/signing.md` is the manual.
 //!
-//! The client appends an SSH signature to the payload, so the protocol and relaying agents need not
-//! know about it. Each receiving agent verifies it before the message is used for anything.
+//! The client appends an SSH signature to the payload, so the protocol and the agents that pass it on need
+//! not know about it. Each receiving agent verifies it before the message is used for anything.
 //!
 //! - `message`: what is signed, and how the signature travels
 //! - `key`: signing, in the client

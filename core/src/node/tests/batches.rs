@@ -170,7 +170,7 @@ fn a_report_of_what_all_nodes_know_is_given_up_and_not_broadcast() {
 }
 
 #[test]
-fn a_root_relays_reports_although_its_own_settings_rule_batches_out() {
+fn a_root_publishes_reports_although_its_own_settings_rule_batches_out() {
     let root = roots(&cluster())[0];
     let config = Config {
         gossip_burst: 0,

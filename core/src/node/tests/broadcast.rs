@@ -56,7 +56,7 @@ fn equal_events_from_two_senders_are_both_delivered() {
 }
 
 #[test]
-fn a_run_of_dead_relays_is_bypassed_before_it_is_detected() {
+fn a_run_of_dead_forwarders_is_bypassed_before_it_is_detected() {
     let mut cluster = Cluster::joined(30, Config::lan());
     cluster.down.extend(1..12);
     cluster.send_numbered(0, 0..1);
@@ -68,7 +68,7 @@ fn a_run_of_dead_relays_is_bypassed_before_it_is_detected() {
 }
 
 #[test]
-fn a_relay_that_has_lost_its_member_list_is_bypassed() {
+fn a_forwarder_that_has_lost_its_member_list_is_bypassed() {
     let mut cluster = Cluster::joined(20, Config::lan());
     cluster.nodes[1] = node(1, Config::lan(), 2, cluster.now);
     cluster.send_numbered(0, 0..1);

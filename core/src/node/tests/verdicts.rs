@@ -152,7 +152,7 @@ fn a_suspect_that_is_announced_at_another_address_is_timed_without_a_verdict() {
 }
 
 #[test]
-fn a_node_without_members_refutes_to_the_peer_that_has_relayed_its_accusation() {
+fn a_node_without_members_refutes_to_the_peer_that_has_forwarded_its_accusation() {
     let mut cluster = cluster();
     stop_probes(&mut cluster);
     cluster.nodes[7] = node(7, Config::lan(), 2, cluster.now);

@@ -166,8 +166,8 @@ pub(super) fn name_hash(world: &World, node: usize) -> u32 {
     xxh3_64(world.name(node).as_bytes()) as u32
 }
 
-/// Returns `true` if `node` is within `span` positions after `relay`, on the ring of the broadcast tree.
-pub(super) fn covers(world: &World, relay: usize, span: u64, node: usize) -> bool {
+/// Returns `true` if `node` is within `span` positions after `forwarder`, on the ring of the broadcast tree.
+pub(super) fn covers(world: &World, forwarder: usize, span: u64, node: usize) -> bool {
     let position = |node: usize| {
         let addr = world.address_of(node);
         let IpAddr::V4(ip) = addr.ip() else {
@@ -177,6 +177,6 @@ pub(super) fn covers(world: &World, relay: usize, span: u64, node: usize) -> boo
         let region = region.map_or(0, |name| xxh3_64(name.as_bytes()));
         Some(region << 48 | u64::from(ip.to_bits()) << 16 | u64::from(addr.port()))
     };
-    let both = position(relay).zip(position(node));
-    both.is_some_and(|(relay, node)| node.wrapping_sub(relay) <= span)
+    let both = position(forwarder).zip(position(node));
+    both.is_some_and(|(forwarder, node)| node.wrapping_sub(forwarder) <= span)
 }

@@ -139,7 +139,7 @@ impl Sample {
 
     /// Returns the probability that one trial fails.
     ///
-    /// A lost packet or a paused relay can delay a refutation too rarely to show among the trials. The
+    /// A lost packet or a paused forwarder can delay a refutation too rarely to show among the trials. The
     /// upper bound allows for such delays, with a mean of `unseen_delay` seconds.
     pub(super) fn chance(&self, unseen_delay: f64) -> (Bounds, Basis) {
         let counted = Bounds::of_count(self.failed).scaled(1.0 / self.tried.max(1) as f64);

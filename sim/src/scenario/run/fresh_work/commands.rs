@@ -154,7 +154,7 @@ impl FreshWork<'_> {
     }
 
     /// Sends two queries. They are not repaired, so only a retransmission makes up for `lose_first`,
-    /// and only a bypass for a relay that has just stopped.
+    /// and only a bypass for a forwarder that has just stopped.
     pub(super) fn query(&mut self, node: usize, lose_first: bool) -> Step {
         if !self.has_queries() {
             return Ok(());

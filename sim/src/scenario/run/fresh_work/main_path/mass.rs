@@ -36,7 +36,7 @@ impl FreshWork<'_> {
             self.start_and_join(node, seed, false);
             newcomers.push(node);
         }
-        // A newcomer may be asked to relay before it knows the members behind it.
+        // A newcomer may be asked to forward before it knows the members behind it.
         let timeouts = HOPS * self.bypass_time();
         self.spreads("one of many joins", &newcomers, timeouts, |it| {
             it.status() == Status::Alive
@@ -68,7 +68,7 @@ impl FreshWork<'_> {
         }
         let cut = Cut::between(zone.iter().copied(), self.nodes.iter().copied());
         let cut = self.world.cut(cut);
-        // Any root, and any relay on the way down, may be in the zone.
+        // Any root, and any forwarder on the way down, may be in the zone.
         let timeouts = (LOST_ROOTS + HOPS) * self.bypass_time();
         self.spreads("one of many suspicions", &zone, timeouts, is_accused)?;
         // An outage harms local health. The node that broadcasts its own verdict may then take longer.

@@ -3,7 +3,7 @@
 use crate::scenario::run::fresh_work::{FreshWork, Step};
 
 impl FreshWork<'_> {
-    /// Requires that no event has to wait for the timeout of a relay that is a suspect.
+    /// Requires that no event has to wait for the timeout of a forwarder that is a suspect.
     pub(super) fn bypassed_suspect(&mut self, suspect: usize) -> Step {
         if !self.has_short_links() || self.world.params.suspicion_mult < 3 {
             return Ok(());
