@@ -135,7 +135,7 @@ impl Loaded {
         let mut applied = self.document.differences(&new.document);
         applied.retain(|key| is_applied_at_once(key));
         if tags_differ && !applied.iter().any(|key| key == "tags") {
-            // By the file, or by a command.
+            // The reload also replaces tags that a command has changed.
             applied.push("tags".to_owned());
         }
         let has_new_keys = !new.document.extensions.encrypt_key_file.is_empty()

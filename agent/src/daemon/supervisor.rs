@@ -38,7 +38,7 @@ pub(super) async fn watch(node: Handle) {
     };
     while node.local().await.is_ok() {
         tell(&[NotifyState::Watchdog]);
-        // Twice as often as it has to be.
+        // Notifying twice within the limit leaves room for delays.
         tokio::time::sleep(limit / 2).await;
     }
 }
@@ -52,7 +52,7 @@ pub(super) fn ready() {
 /// The configuration is being read again; [`reloaded`] follows.
 pub(super) fn reloading() {
     if !READY.load(Ordering::Relaxed) {
-        // It still starts.
+        // The agent is still starting.
         return;
     }
     match NotifyState::monotonic_usec_now() {

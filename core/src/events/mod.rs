@@ -214,14 +214,14 @@ impl Events {
 
     /// Applies a delta of the gossiped events, and reports those that are too old to be delivered.
     pub(crate) fn apply_gossiped(&mut self, delta: &[u8], cx: &mut Cx) {
-        // Repair brings the cluster's past soon after the join. What turns up later may be new, from a
-        // sender whose clock lags.
+        // Repair brings the events from before the join soon after it. An event with an earlier time that
+        // arrives later may be new, from a sender whose clock lags.
         let repaired = |at| at + cx.params.probe_interval * GAP_TIMEOUT_PROBES < cx.now;
         if self.joined_at.is_some_and(repaired) {
             self.gossiped.start = LamportTime::ZERO;
         }
         for event in Items::<message::UserEvent<'_>>::new(delta).flatten() {
-            // One that is not delivered is still kept, or the checksums would never agree.
+            // An event that is not delivered is still kept, or the checksums would never agree.
             if self.on_gossiped_event(&event, cx).is_none()
                 && self.clock.is_plausible(event.ltime)
                 && self.gossiped.keep(UserEvent::from(&event))

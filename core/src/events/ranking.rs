@@ -38,7 +38,7 @@ impl Ranking {
             }
             let can_win = it.sent_micros.is_none() || it.ltime == top;
             if can_win && excess {
-                // The earliest one makes room.
+                // The earliest entry is evicted to make room.
                 excess = false;
                 return false;
             }

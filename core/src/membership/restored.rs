@@ -73,7 +73,8 @@ impl Members {
         cx: &Cx,
     ) -> Vec<Slot> {
         let mut names = entries.map(|it| it.alive.name).peekable();
-        // A node that is among its own seeds reaches itself. Unless it is named, a sender comes first.
+        // A node that is among its own seeds reaches itself, which proves nothing. A sender that does not
+        // give its name is the first entry.
         let sender = sender.or(names.peek().copied());
         if !self.unconfirmed || sender.is_none_or(|it| it == cx.name) {
             return Vec::new();

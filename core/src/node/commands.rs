@@ -60,7 +60,7 @@ impl Node {
         }
         let changed = old.meta() != meta;
         let profile = Profile::new(old.name.clone(), old.addr, old.versions, &meta);
-        // The tree cannot announce a change of its own shape.
+        // A change that moves this node on the ring cannot travel down the tree, which is computed from the ring.
         let same_place = (old.tree, old.position) == (profile.tree, profile.position);
         self.cx.tree = profile.tree;
         self.cx.batches = profile.batches;

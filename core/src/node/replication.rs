@@ -36,7 +36,7 @@ impl Node {
                 seq,
             });
         }
-        // In a small cluster, each node measures a lag in time.
+        // A small cluster needs no warning, because each node soon gets a late ack itself.
         if members > SMALL_CLUSTER
             && let Some(lag) = self.cx.take_lag_warning(members)
         {

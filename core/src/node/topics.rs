@@ -106,7 +106,8 @@ impl Node {
                     }
                 });
                 let entries: Vec<Result<_, ()>> = entries.map(Ok).collect();
-                // A node that lacked this much has missed batches. Otherwise the root may lack it too.
+                // A delta of more than a packet means that this node has missed batches, so the cluster knows its
+                // updates. Those of a smaller one are passed on, because the root may lack them too.
                 let source = if delta.len() > self.cx.packet_capacity {
                     Source::Cluster
                 } else {

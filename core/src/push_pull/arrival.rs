@@ -119,7 +119,8 @@ impl Arrival {
             true => events.buffer.floor(),
             false => LamportTime::ZERO,
         };
-        // With an instant, the floor also covers the events whose age only repair can tell.
+        // If events are skipped by their age, the peer's floor is ignored. Only repair can tell the age of
+        // the events above it.
         let listed = peer.filter(|_| self.skips_before.is_none());
         let floor = listed.map_or(past, |it| it.floor.min(past));
         let since = self.skips_before.unwrap_or(cx.now);

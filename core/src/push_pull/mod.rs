@@ -85,7 +85,8 @@ impl PushPull {
             state => state == State::Alive,
         };
         let partner = members.random(key, cx, able)?;
-        // A legacy member answers with all of its recent events. In another region, its own push/pulls have to do.
+        // A legacy member answers with all of its recent events, which is too much for the link to another
+        // region. This node relies on the push/pulls that such a member starts.
         let is_far = || !partner.profile.shares_region(&members.own(cx).profile);
         if agreed && (partner.profile.tree || is_far()) {
             return None;

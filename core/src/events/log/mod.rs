@@ -255,8 +255,8 @@ impl EventLog {
         }
         self.advance(origin, last).absent = seen;
         if last >= self.floor || self.is_after_floor(seen) {
-            // Without a cursor, only a snapshot bounds the range. A join does not: a sender's clock can
-            // be behind it.
+            // Without a cursor, only a snapshot tells where the missed range begins. The time of the join does
+            // not, because a sender's clock can be behind it.
             let saved = self.floor.min(self.uncertain);
             let first = match first.get() == 1 && last >= saved {
                 true => first.max(saved),
