@@ -212,7 +212,8 @@ impl Outages {
         Ok(lasts)
     }
 
-    /// Returns the entry of `[[fault]]` for an outage. It ends with the run at the latest.
+    /// Returns the entry of `[[fault]]` for an outage. If that outlasts the run, the fault has no end. The node
+    /// would otherwise return in the last instant, and leave every view wrong.
     fn fault(&self, outage: &Outage, lasts: f64) -> Value {
         let kind = match self.fault {
             Kind::PowerOff => "power_off",
@@ -225,8 +226,9 @@ impl Outages {
             ("at".to_owned(), span(outage.start)),
             (kind.to_owned(), nodes.into()),
         ]);
-        let end = outage.end.map_or(lasts, |end| end.min(lasts));
-        fault.insert("for".to_owned(), span((end - outage.start).max(1e-3)));
+        if let Some(end) = outage.end.filter(|end| *end < lasts) {
+            fault.insert("for".to_owned(), span((end - outage.start).max(1e-3)));
+        }
         fault.into()
     }
 }

@@ -68,6 +68,19 @@ fn files_give_the_same_run_however_they_are_saved() {
 }
 
 #[test]
+fn a_node_whose_outage_outlasts_the_run_stays_down() {
+    let dir = directory();
+    let at = dir.path();
+    for row in ["2,3.75,,power", "2,3.75,30,power"] {
+        let outages = format!("{OUTAGES}{row}\n");
+        write_files(at, ROUND_TRIPS.as_bytes(), outages.as_bytes());
+        let (code, text, errors) = command(at, "run data/s.toml --set lasts=168s");
+        assert_eq!(code, Some(0), "{row}: {errors}");
+        assert!(text.contains("all views agree"), "{row}: {text}");
+    }
+}
+
+#[test]
 fn a_bad_file_is_refused_with_its_line_and_cause() {
     let dir = directory();
     let at = dir.path();
