@@ -89,6 +89,7 @@ impl NodeState {
 
     /// Returns the [size](Self::size) without the copies that [`StateScope::Both`] has written, which make
     /// way for other keys. Only the state's owner knows which values are copies.
+    #[cfg(feature = "internal")]
     #[must_use]
     pub fn size_without_copies(&self) -> usize {
         let copies = self.iter().filter(|(_, it)| it.is_copy);
