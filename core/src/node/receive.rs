@@ -254,13 +254,6 @@ impl Node {
         if self.bans.blocks_name(ping.source_name, from, &mut self.cx) {
             return;
         }
-        if self.detector.stalls.are_frequent(&self.cx)
-            && self.uses_batches()
-            && ping.seq != KEY_OFFER_SEQ
-            && self.detector.stalls.is_repeated(ping.seq)
-        {
-            return;
-        }
         let notify = self.members.name_if_departed(ping.source_name, &self.cx);
         let to = given_or(ping.source, from);
         // A ping in this node's name from another address reveals a name conflict. The checksums need not show it.

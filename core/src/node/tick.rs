@@ -116,7 +116,6 @@ impl Node {
             return;
         }
         self.cx.counters.stalls += 1;
-        self.detector.stalls.record(&self.cx);
         self.detector.adjust_health(1, &mut self.cx);
         self.members.postpone_suspicions(late, &mut self.cx);
     }

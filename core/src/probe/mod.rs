@@ -8,7 +8,6 @@
 //! - `awareness`: local health
 //! - `contested`: members that may have moved, and are probed out of turn
 //! - `overdue`: the wait before a large cluster is notified of a suspicion
-//! - `stalls`: how a node that stalls often forgoes that wait
 //! - `census`, `outage`: noticing that most of the cluster is out of reach
 //! - `round_trips`: what acks show about the delay of their senders
 //! - `helper`: indirect probes for peers
@@ -24,7 +23,6 @@ mod outage;
 mod overdue;
 mod refute;
 pub(crate) mod round_trips;
-mod stalls;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -41,7 +39,6 @@ use self::contested::Contested;
 use self::helper::HelperProbe;
 use self::overdue::Overdue;
 use self::refute::Replies;
-use self::stalls::Stalls;
 use crate::action::StreamId;
 use crate::config::Params;
 use crate::context::Cx;
@@ -78,7 +75,6 @@ pub(crate) struct Detector {
     awareness: Awareness,
     contested: Contested,
     census: Option<Box<Census>>,
-    pub(crate) stalls: Stalls,
     /// The earliest start of another census.
     next_census: Instant,
     /// At most one for each of the last three probes.
@@ -147,7 +143,6 @@ impl Detector {
             awareness: Awareness::new(params.awareness_max),
             contested: Contested::default(),
             census: None,
-            stalls: Stalls::default(),
             next_census: Instant::ZERO,
             overdue: Vec::new(),
             helping: BTreeMap::new(),
