@@ -6,12 +6,12 @@
 //! - `routes`: the peers that have a detour, and their return to the direct path
 //! - `guess`: the detour that a peer probably needs, judging by its address
 //! - `search`: finding a path when a peer does not answer
-//! - `caution`: holding searches back where they are unlikely to help
+//! - `backoff`: holding searches back after some have found nothing
 //! - `load`: what a path carries, and the tokens of challenges
 //! - `send`: putting datagrams and path messages on a route
 //! - `receive`: answering challenges, and relaying for peers
 
-mod caution;
+mod backoff;
 mod guess;
 mod load;
 mod receive;
@@ -26,7 +26,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use self::caution::Caution;
+use self::backoff::Backoff;
 pub(crate) use self::receive::Received;
 use self::routes::Routes;
 use self::search::Search;
@@ -47,9 +47,6 @@ const MAX_NESTING: u8 = 3;
 /// The shortest round of a search, unless there are detours. With fast probes, searches would otherwise fill a queue
 /// that has only delayed an ack.
 const SHORTEST_ROUND: Duration = Duration::from_millis(25);
-
-/// The direct challenges that precede a search for a peer that may only be slow.
-const HEAD_START: u8 = 4;
 
 /// A way to a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,7 +83,7 @@ pub(crate) struct Paths {
     #[serde(skip)]
     pub(crate) arrival: Arrival,
     searches: BTreeMap<SocketAddr, Search>,
-    caution: Caution,
+    backoff: Backoff,
     /// The members to try first as relays, the most promising at the front.
     relays: Vec<Slot>,
     /// When the traffic that this node has relayed would have ended at the permitted rate.
@@ -125,22 +122,6 @@ impl Paths {
             2
         } else {
             1
-        }
-    }
-
-    /// Returns the direct challenges that precede a search for a peer.
-    ///
-    /// At the edge of a zone, wrong guesses raise false alarms although the network is fast. They must not delay
-    /// the search for an untried peer.
-    fn head_start(&self, peer: SocketAddr, lag: Duration, cx: &Cx) -> u8 {
-        let is_untried =
-            !self.routes.has_answered_directly(peer) && self.routes.guess_relay(peer, cx).is_none();
-        let is_doubtful =
-            self.caution.has_had_false_alarm(cx) && !(is_untried && self.routes.has_established());
-        if is_doubtful || !lag.is_zero() {
-            HEAD_START
-        } else {
-            0
         }
     }
 

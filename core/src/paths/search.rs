@@ -11,7 +11,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::load::Load;
-use super::{HEAD_START, Paths, Route, may_support_paths};
+use super::{Paths, Route, may_support_paths};
 use crate::context::Cx;
 use crate::context::delay::Place;
 use crate::context::timers::Timer;
@@ -24,6 +24,9 @@ use crate::wire::message::PathBody;
 
 /// The rounds of a search. Each waits twice as long as the one before.
 const ROUNDS: u32 = 5;
+
+/// The direct challenges that precede a search for a peer that lags, and so may only be slow.
+const HEAD_START: u8 = 4;
 
 /// The searches that get all rounds at once. When many peers are silent, these find any relay that there is.
 const FULL_SEARCHES: usize = 2;
@@ -51,9 +54,6 @@ const MAX_HELD: usize = 4;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Search {
     peer: Slot,
-
-    /// Whether its initial delay is over.
-    has_begun: bool,
     /// The challenges that the direct path still gets before the first round.
     head_start: u8,
     /// The rounds so far, and in total.
@@ -95,7 +95,7 @@ impl Paths {
     }
 
     fn is_hopeful(&self, cx: &Cx) -> bool {
-        self.has_detours() || !self.caution.is_backing_off(cx)
+        self.has_detours() || !self.backoff.is_active(cx)
     }
 
     /// The searches for peers that lag last longer, and may load a full link, so they take turns.
@@ -198,9 +198,11 @@ impl Paths {
         let key = cx.id() ^ record.profile.id.rotate_left(32) ^ cx.now.as_nanos();
         let search = Search {
             peer,
-
-            has_begun: false,
-            head_start: self.head_start(record.profile.addr, members.lag(peer, cx), cx),
+            head_start: if members.lag(peer, cx).is_zero() {
+                0
+            } else {
+                HEAD_START
+            },
             round: 0,
             rounds,
             due: cx.now + delay,
@@ -222,7 +224,7 @@ impl Paths {
             if search.due <= cx.now {
                 if search.round == search.rounds {
                     self.routes.remove(addr);
-                    self.caution.on_fruitless(cx);
+                    self.backoff.on_fruitless(cx);
                     return false;
                 }
                 self.run_round(addr, search, members, cx);
@@ -241,7 +243,6 @@ impl Paths {
             members,
             cx,
         );
-        search.has_begun = true;
         if search.head_start > 0 {
             search.head_start -= 1;
             let round_trip = |record: &Record| {
@@ -358,7 +359,7 @@ impl Paths {
 
     /// Makes a member the first relay that later searches try.
     pub(crate) fn prefer_relay(&mut self, relay: Slot) {
-        self.caution.end_backoff();
+        self.backoff.end();
         self.relays.retain(|known| *known != relay);
         self.relays.truncate(KNOWN_RELAYS - 1);
         self.relays.insert(0, relay);
@@ -375,9 +376,6 @@ impl Paths {
     ) -> bool {
         let before = self.routes.get(addr);
         if route == Route::Direct {
-            if before != route {
-                self.caution.on_false_alarm(cx);
-            }
             for other in self.routes.restore(addr, cx).into_iter().flatten() {
                 self.challenge(other, Route::Direct, members, cx);
             }
@@ -386,13 +384,7 @@ impl Paths {
             return false;
         };
         match route {
-            Route::Direct => {
-                // A test that was only a precaution has raised no alarm.
-                if search.held.is_empty() && search.has_begun {
-                    self.caution.on_false_alarm(cx);
-                }
-                return before != route;
-            }
+            Route::Direct => return before != route,
             Route::Relay(relay) => self.prefer_relay(relay),
             // The far end of a stream reaches its own site, which saves a stream to each member there.
             Route::Stream => self.prefer_relay(peer),
