@@ -83,7 +83,6 @@ fn a_node_soon_knows_that_it_is_cut_off() -> Result<(), Failure> {
 }
 
 #[test]
-#[ignore = "fails: 13 seeds in 100 fail a member, since late acks count only for their peers"]
 fn the_searches_after_a_query_over_a_thin_link_seldom_fail_a_member() {
     let scenario = "
         lasts = '8s'
@@ -98,4 +97,20 @@ fn the_searches_after_a_query_over_a_thin_link_seldom_fail_a_member() {
     // The link's queue can hold most of the tolerated pause, so a failure is not impossible.
     let failing = Vec::from_iter((0..20).filter(|seed| !trial.run(*seed).held()));
     assert!(failing.len() <= 1, "seeds {failing:?}");
+}
+
+/// Each lost probe causes a batch, which crosses the bridge hundreds of times.
+#[test]
+fn a_bridge_between_scattered_halves_of_a_large_cluster_does_not_collapse() {
+    let [odd, even] = [1, 2].map(|first| Vec::from_iter((first..600).step_by(2)));
+    let scenario = format!(
+        "lasts = '40s'
+        hosts = {{ bytes_per_second = 12500000, per_input = '100us', per_kilobyte = '100us' }}
+        cluster = {{ nodes = 600, joined = true }}
+        work = [{{ every = '1s', event.payload = 100 }}]
+        fault = [{{ at = '2s', partition = {{ side = {odd:?}, other = {even:?} }} }}]"
+    );
+    let report = Trial::parse(&scenario).unwrap().run(0);
+    assert!(report.held(), "{report}");
+    assert_eq!(report.tally("running nodes taken for failed"), Some(0));
 }

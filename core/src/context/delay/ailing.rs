@@ -36,11 +36,11 @@ pub(super) struct Ailing {
     round_trip: Duration,
     /// The sender of the last ack. Its retransmissions are acknowledged in a row, and count once.
     latest: Option<SocketAddr>,
-    /// When the last late ack or tick has come. Those that end one pause count once.
+    /// When the last late ack has come. Those that end one pause count once.
     late_at: Instant,
     /// The timeouts that members have asked for, including this node.
     declared: BTreeMap<SocketAddr, Allowance>,
-    /// The delay that this node has last asked for, while its peers remember all of it.
+    /// The delay that this node has last asked for, until it is time to ask again.
     asked: Allowance,
 }
 
@@ -55,22 +55,23 @@ impl Ailing {
         now: Instant,
     ) {
         let is_calm = self.trouble == 0 && weight == 0;
-        if !is_calm && self.latest.replace(from) != Some(from) {
-            self.add(round_trip, weight, now);
+        if is_calm || self.latest.replace(from) == Some(from) {
+            return;
         }
-    }
-
-    pub(super) fn forget(&mut self, member: SocketAddr) {
-        self.declared.remove(&member);
-    }
-
-    fn add(&mut self, round_trip: Duration, weight: u32, now: Instant) {
         if weight > 1 {
             if now.since(self.late_at) < TIMEOUT_MARGIN {
                 return;
             }
             self.late_at = now;
         }
+        self.add(round_trip, weight);
+    }
+
+    pub(super) fn forget(&mut self, member: SocketAddr) {
+        self.declared.remove(&member);
+    }
+
+    fn add(&mut self, round_trip: Duration, weight: u32) {
         self.trouble -= self.trouble.div_ceil(SAMPLES);
         self.trouble += 100 * weight;
         self.round_trip = round_trip.max(self.round_trip - self.round_trip / SAMPLES);
@@ -78,12 +79,13 @@ impl Ailing {
 }
 
 impl Cx {
-    /// Notes that a tick has come `late`, because inputs queue for this node or it does not get to run. That counts like a late ack,
-    /// of which an overloaded node reads too few.
+    /// Notes that a tick has come `late`, because inputs queue for this node or it does not get to run. No peer can be to
+    /// blame for that, so it counts for up to two late acks, of which an overloaded node reads too few.
     #[inline]
     pub(crate) fn on_late_tick(&mut self, late: Duration) {
         if late > self.params.probe_timeout / 2 && self.allows_for_delays() {
-            self.delays.ailing.add(late, 2, self.now);
+            let is_stall = late >= self.params.probe_interval;
+            self.delays.ailing.add(late, if is_stall { 4 } else { 2 });
         }
     }
 
@@ -118,7 +120,8 @@ impl Cx {
             ailing.declared.len() < MAX_PEERS.min(members / MEMBERS_PER_AILING)
         };
         (is_due && self.may_speak_among(members)).then(|| {
-            let memory = self.params.probe_interval * PEER_MEMORY_PROBES;
+            // The next request has to pass this node's queues before the peers forget this one.
+            let memory = self.params.probe_interval * PEER_MEMORY_PROBES / 2;
             self.delays.ailing.asked.raise(delay, memory, self.now);
             self.on_declaration(self.addr, delay.min(self.params.probe_timeout));
             delay

@@ -5,7 +5,8 @@
 //!
 //! - for a whole site, from the late acks of two of its members until a prompt ack of any;
 //! - for the other side of a partition that has just healed;
-//! - for all, while so many members are suspects that the network is to blame.
+//! - for all, while so many members are suspects that the network is to blame;
+//! - for suspects, just after several peers have become late.
 //!
 //! The files are:
 //!
@@ -104,6 +105,8 @@ pub(crate) struct Delays {
     records: Records,
     /// When many members were last suspects at once.
     outage_at: Option<Instant>,
+    /// The delay of the peers that have just become late.
+    onset: SharedDelay,
     ailing: Ailing,
     warnings: Warnings,
     /// When an ack last arrived in time.
@@ -141,6 +144,7 @@ impl Cx {
         if is_late {
             self.counters.late_acks += 1;
             self.on_sign_of_load();
+            self.check_for_onset(from.addr, round_trip);
         }
         let was_lagging = !self.peer_lag(from.addr).is_zero();
         let delay = self.delay_after(round_trip);
@@ -161,12 +165,32 @@ impl Cx {
     /// Notes a late ack to a ping for another node. That node has found the peer silent, and finds out by itself whether it has
     /// only paused, so this counts only for the site.
     pub(crate) fn on_late_helped_ack(&mut self, from: Place, round_trip: Duration) {
-        if self.allows_for_delays() && !self.is_sick(from) {
+        if !self.allows_for_delays() {
+            return;
+        }
+        self.check_for_onset(from.addr, round_trip);
+        if !self.is_sick(from) {
             let delay = self.delay_after(round_trip);
             self.delays
                 .records
                 .on_late_site(from, delay, self.now, self.params.probe_interval);
         }
+    }
+
+    /// Notes a late round trip if it is news about its peer.
+    fn check_for_onset(&mut self, peer: SocketAddr, round_trip: Duration) {
+        if self.peer_lag(peer).is_zero() && !self.is_ailing(peer) {
+            let delay = self.delay_after(round_trip);
+            self.delays
+                .onset
+                .on_late(peer, delay, self.now, self.params.probe_interval);
+        }
+    }
+
+    /// Returns the lag of the peers that have just become late, if there are several. Their link may have filled, and
+    /// it is not known yet who else is behind it.
+    pub(crate) fn lag_of_onset(&self) -> Duration {
+        self.lag_at(self.delays.onset.allowance.at(self.now))
     }
 
     /// Returns `true` if a peer is known to be late while its site is not. Its trouble says nothing about the site, or about

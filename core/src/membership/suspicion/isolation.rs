@@ -93,15 +93,20 @@ impl Members {
         }
     }
 
+    fn may_flap(&self, slot: Slot, cx: &Cx) -> bool {
+        let is_ailing = |record: &Record| cx.is_ailing(record.profile.addr);
+        self.flapping.contains(slot, cx) || self.table.get(slot).is_some_and(is_ailing)
+    }
+
     /// Whether the suspect is the only member in trouble. Members that flap do not delay the failure of one that does not.
     pub(super) fn is_isolated(&self, slot: Slot, cx: &Cx) -> bool {
         let tolerated = self.table.live() / MEMBERS_PER_UNRELATED_SUSPECT;
-        let is_steady = !self.flapping.contains(slot, cx);
+        let is_steady = !self.may_flap(slot, cx);
         let is_related = |&(other, record): &(Slot, &Record)| {
             record.state() == State::Suspect
                 && other != slot
                 && self.has_lasted(other, cx)
-                && !(is_steady && self.flapping.contains(other, cx))
+                && !(is_steady && self.may_flap(other, cx))
         };
         // The count saves the pass over the table in most cases.
         self.has_few_suspects()
@@ -118,6 +123,6 @@ impl Members {
     pub(super) fn may_fail_early(&self, slot: Slot, cx: &Cx) -> bool {
         !cx.params.refusal_timeout.is_zero()
             && self.is_isolated(slot, cx)
-            && self.is_beyond_tolerance(slot, cx)
+            && self.is_evidently_gone(slot, cx)
     }
 }

@@ -5,6 +5,7 @@
 
 use core::time::Duration;
 
+use super::Suspicion;
 use super::pings::MAX_PINGS;
 use crate::context::Cx;
 use crate::member::{Name, Slot};
@@ -18,7 +19,7 @@ const LEAD_PROBES: u32 = 4;
 const REFUSAL_PROBES: u32 = 2;
 
 impl Members {
-    /// Returns the age of a suspicion from which a peer with this node's settings may end it.
+    /// Returns the age of a suspicion from which the verdict of a peer with this node's settings may end it.
     pub(super) fn regular_age(&self, cx: &Cx) -> Duration {
         let (shortest, _) = suspicion_timeouts(&cx.params, Scale::of(self.table.live()));
         if cx.params.suspicion_max_mult > 0 {
@@ -28,12 +29,12 @@ impl Members {
         shortest - (cx.params.probe_interval * LEAD_PROBES).min(shortest / 2)
     }
 
-    /// Returns `true` if this node's own settings allow a suspect to fail now.
-    pub(super) fn is_beyond_tolerance(&self, slot: Slot, cx: &Cx) -> bool {
+    /// Returns `true` if a suspect refuses connections, and has had the time to restart.
+    pub(super) fn is_evidently_gone(&self, slot: Slot, cx: &Cx) -> bool {
         let age = self.table.age(slot, cx.now);
         let had_time_to_restart =
             age + cx.params.probe_interval * LEAD_PROBES >= cx.params.refusal_timeout;
-        !self.needs_refusal(slot, cx) || had_time_to_restart && self.has_refused(slot, cx)
+        had_time_to_restart && self.has_refused(slot, cx)
     }
 
     /// Returns `true` if a member has just refused a connection from this node.
@@ -43,9 +44,11 @@ impl Members {
         })
     }
 
-    /// Returns `true` if only a refused connection can end a suspicion now.
+    /// Returns `true` if only a refused connection can let a round that begins now end a suspicion.
     pub(crate) fn needs_refusal(&self, slot: Slot, cx: &Cx) -> bool {
+        let is_early = |it: &Suspicion| cx.now < it.last_round(&cx.params);
         self.table.age(slot, cx.now) < self.regular_age(cx)
+            || self.suspicions.get(slot).is_some_and(is_early)
     }
 
     /// Records that a member has refused a connection from this node.

@@ -116,7 +116,7 @@ impl Members {
                 if expired
                     || (isolated
                         && suspicion.is_reported_dead()
-                        && self.is_beyond_tolerance(slot, cx))
+                        && self.is_evidently_gone(slot, cx))
                 {
                     return None;
                 }
@@ -175,7 +175,7 @@ impl Members {
         if self.has_refused(slot, cx) {
             return Duration::ZERO;
         }
-        self.lag(slot, cx) * 4 + cx.time_at_relays()
+        self.lag(slot, cx).max(cx.lag_of_onset()) * 4 + cx.time_at_relays()
     }
 
     /// Returns `true` if a suspect's refutation may still be in a queue. The pings of a verdict would keep that full.
@@ -224,7 +224,7 @@ impl Members {
     pub(crate) fn report_dead(&mut self, slot: Slot, cx: &mut Cx) -> bool {
         let verified = self.suspicions.update(slot, |it| it.report_dead(cx.now));
         self.watch_suspicions(cx);
-        verified == Some(true) && self.is_beyond_tolerance(slot, cx)
+        verified == Some(true) && self.is_evidently_gone(slot, cx)
     }
 
     /// Returns the state to send in a push/pull. A suspect that is reported dead is sent as dead:
