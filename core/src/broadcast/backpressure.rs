@@ -53,10 +53,11 @@ impl Broadcast {
     }
 
     /// Returns true if `test` holds for most of the children that it judges. One slow receiver thus slows no
-    /// sender.
+    /// sender. It holds for no child whose link has been freed, because that was idle.
     fn most_children(&self, test: impl Fn(&Link) -> Option<bool>) -> bool {
         let children = self.children.iter();
-        let results = children.filter_map(|child| test(self.links.get(child.id)?));
+        let results =
+            children.filter_map(|child| self.links.get(child.id).map_or(Some(false), &test));
         results.clone().filter(|holds| *holds).count() * 2 > results.count()
     }
 

@@ -269,9 +269,12 @@ impl Node {
     }
 
     fn random_repair_peer(&mut self) -> Option<Peer> {
-        let able = |_, it: &Record| it.state() == State::Alive && it.profile.tree;
         let key = self.push_pull.draw();
-        self.repair_peer(self.members.random(key, &self.cx, able))
+        let able = |_, it: &Record| it.state() == State::Alive && it.profile.tree;
+        let is_prompt =
+            |slot, it: &Record| able(slot, it) && self.cx.peer_delay(it.profile.addr).is_zero();
+        let prompt = self.members.random(key, &self.cx, is_prompt);
+        self.repair_peer(prompt.or_else(|| self.members.random(key, &self.cx, able)))
     }
 
     /// Like [`random_repair_peer`](Self::random_repair_peer), but prefers this node's site. When a partition heals,

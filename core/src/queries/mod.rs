@@ -168,10 +168,7 @@ impl QueryHandler<'_> {
         // The local time is always plausible.
         let _ = self.state.clock.witness(query.ltime);
         begun(self, key);
-        if params.request_ack || KeyOperation::is_asked_by(name) {
-            let query = QueuedQuery::new(&query);
-            self.state.reminders.plan(query, self.cx);
-        }
+        self.state.reminders.plan(QueuedQuery::new(&query), self.cx);
         Ok((key, self.take_query(&query)))
     }
 

@@ -1,7 +1,7 @@
 //! Resends a query directly to members that the broadcast has missed.
 //!
-//! Members send acks and answer key operations at once, so a silent one has probably not received
-//! the query.
+//! A forwarder can acknowledge a query and then fail to pass it on, and repair does not cover queries. A member that
+//! stays silent while others answer has probably not received it.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;

@@ -128,8 +128,8 @@ impl Fetches {
         cx: &Cx,
     ) -> u32 {
         let budget = self.budget(topic, peer);
-        let is_slow = cx.may_have_full_link() || !cx.peer_delay(peer).is_zero();
-        let timeout = if self.awaits_summary(topic, peer) || is_slow {
+        // A fetch holds up others, so one late peer gets no more time. Its answer still counts.
+        let timeout = if self.awaits_summary(topic, peer) || cx.may_have_full_link() {
             silence(peer, cx)
         } else {
             cx.params.probe_timeout
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_times_out_after_silence_and_waits_longer_for_a_late_peer() {
+    fn a_request_times_out_after_silence_even_at_a_late_peer() {
         let mut cx = Cx::alone(crate::Config::lan());
         let mut fetches = Fetches::default();
         fetches.begin(TOPIC, peer(2), 0, false, &cx);
@@ -271,7 +271,7 @@ mod tests {
         cx.on_declaration(peer(3), cx.params.probe_timeout);
         fetches.begin(TOPIC, peer(3), 0, false, &cx);
         cx.now = cx.now + cx.params.probe_interval * 2;
-        assert!(fetches.awaits_delta(TOPIC, peer(3), &cx));
-        assert!(!fetches.awaits_delta(TOPIC, peer(2), &cx));
+        assert_eq!(fetches.in_flight(TOPIC, &cx), 0);
+        assert!(fetches.on_delta(TOPIC, peer(3)).is_some());
     }
 }

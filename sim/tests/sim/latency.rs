@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serf_core::{Status, Tags};
 use serf_sim::check::Delivery;
+use serf_sim::scenario::Trial;
 use serf_sim::{Failure, Latency, World};
 
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -124,4 +125,21 @@ fn idle_traffic_is_the_same_after_hundreds_of_events() -> Result<(), Failure> {
         "{after} bytes, and {before} before"
     );
     Ok(())
+}
+
+#[test]
+fn a_forwarder_that_does_not_know_a_newcomer_yet_does_not_delay_its_events() {
+    let scenario = "lasts = '10s'
+        cluster = { nodes = 60, late = 1, joined = true }
+        work = [{ every = '1ms', from = '2s', until = '2100ms', event.nodes = 0 }]
+        fault = [{ at = '2s', join = { nodes = 59, through = 0 } }]";
+    let trial = Trial::parse(scenario).unwrap();
+    for seed in 0..6 {
+        let report = trial.run(seed);
+        assert_eq!(report.delivered_after.len(), 100);
+        assert!(
+            report.delivered_after.iter().all(|time| *time < 0.02),
+            "{report}"
+        );
+    }
 }

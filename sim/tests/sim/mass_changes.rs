@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serf_core::{Event, MemberEventKind};
+use serf_sim::scenario::Trial;
 use serf_sim::{Cut, Failure, Traffic, World};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -81,4 +82,17 @@ fn seeds_that_leave_and_restart_reunite_with_a_large_cluster() -> Result<(), Fai
         }
     }
     Ok(())
+}
+
+#[test]
+fn a_node_that_misses_the_batches_after_a_partition_does_not_wait_for_its_next_probe() {
+    let scenario = "lasts = '70s'
+        cluster = { nodes = 100, joined = true }
+        fault = [{ for = '60s', partition.side = '50%' }]
+        expect.converged_within = '1500ms'";
+    let trial = Trial::parse(scenario).unwrap();
+    for seed in 0..6 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+    }
 }

@@ -1,0 +1,57 @@
+//! Sick members harm no others. Each scenario fails without one rule of the protocol.
+
+use serf_sim::scenario::{Report, Trial};
+
+fn runs(text: &str, seeds: u64) -> impl Iterator<Item = Report> {
+    let trial = Trial::parse(text).unwrap();
+    (0..seeds).map(move |seed| trial.run(seed))
+}
+
+fn holds(text: &str, seeds: u64) {
+    for report in runs(text, seeds) {
+        assert!(report.held(), "{report}");
+    }
+}
+
+#[test]
+fn distant_members_forward_no_events_to_others() {
+    let text = "lasts = '60s'
+        cluster = { nodes = 60, joined = true }
+        work = [{ every = '500ms', until = '55s', event.nodes = '10..60' }]
+        fault = [{ link = { side = [1, 4, 7], latency = '200ms' } }]";
+    for report in runs(text, 2) {
+        // The distant members are the last to get an event, after one slow hop.
+        let delayed = report.delivered_after.iter().filter(|time| **time > 0.3);
+        assert!(delayed.count() < 10, "{report}");
+    }
+}
+
+#[test]
+fn a_query_reaches_the_members_behind_a_forwarder_that_has_just_become_lossy() {
+    let text = "lasts = '20s'
+        cluster = { nodes = 40, joined = true }
+        expect.pairs = true
+        work = [{ every = '200ms', from = '5s', until = '8s', query.nodes = '10..40' }]
+        fault = [{ at = '5s', link = { side = [1, 4, 7], loss = 0.5 } }]";
+    holds(text, 10);
+}
+
+#[test]
+fn a_hasty_member_shortens_no_default_tolerance_in_a_small_cluster() {
+    let text = "lasts = '60s'
+        cluster = { nodes = 20, joined = true }
+        expect.pairs = true
+        variant = [{ nodes = [1, 2], detection_time = '2s' }]
+        fault = [{ at = '5s', for = '50s', pause.nodes = 7, recur = { every = '4s', lasts = '4500ms' } }]";
+    holds(text, 10);
+}
+
+#[test]
+fn a_sender_refuses_nothing_for_the_sake_of_members_with_jitter() {
+    let text = "lasts = '100s'
+        cluster = { nodes = 40, joined = true }
+        expect = { delivered_to_all_within = '5s', except = '0..4' }
+        work = [{ every = '1s', until = '90s', event = { nodes = '4..40', payload = 400 } }]
+        fault = [{ link = { side = '0..4', latency = { from = '1ms', to = '600ms' } } }]";
+    holds(text, 4);
+}
