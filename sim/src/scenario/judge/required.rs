@@ -178,6 +178,11 @@ impl Model {
         if !expect.unchecked.contains(&Standard::Agreement) {
             let found = match count(WRONG_VIEWS) {
                 0 => "all views agree".to_owned(),
+                wrong if report.held() => {
+                    format!(
+                        "not judged, because a fault lasts or has just ended; {wrong} views are wrong"
+                    )
+                }
                 wrong => format!("{wrong} views are still wrong"),
             };
             add(AGREEMENT, ONE_CLUSTER, &found);
