@@ -128,6 +128,17 @@ impl World {
         self.all_keyrings(|own, peer| own.keys().contains(peer.primary()))
     }
 
+    /// Returns `true` if two nodes can decrypt what each other sends.
+    pub(super) fn have_common_key(&self, one: usize, other: usize) -> bool {
+        let keyring = |node| self.node(node)?.keyring();
+        match (keyring(one), keyring(other)) {
+            (Some(one), Some(other)) => {
+                one.keys().contains(other.primary()) && other.keys().contains(one.primary())
+            }
+            (one, other) => one.is_none() && other.is_none(),
+        }
+    }
+
     /// Returns `true` if a relation holds between the keyrings of any two nodes of a cluster.
     fn all_keyrings(&self, holds: impl Fn(&Keyring, &Keyring) -> bool) -> bool {
         let mut rings = Vec::new();

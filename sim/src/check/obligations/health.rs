@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::Instant;
+use serf_core::{Event, Instant, MemberEventKind};
 
 use super::{Claim, History, Standing, Terms};
 use crate::check::{Observation, Settles, What};
@@ -34,6 +34,8 @@ pub(super) struct Health {
     networks: History<Network>,
     /// When each node last had a narrow uplink, a NAT, a drifting clock or a full queue.
     impaired: BTreeMap<usize, Instant>,
+    /// When a node has last gained a member, by both of them.
+    joins: BTreeMap<(usize, usize), Instant>,
 }
 
 impl Health {
@@ -42,6 +44,7 @@ impl Health {
             except,
             networks: History::new(HORIZON),
             impaired: BTreeMap::new(),
+            joins: BTreeMap::new(),
         }
     }
 
@@ -103,6 +106,28 @@ impl Health {
         one == other || gaps.next().is_none()
     }
 
+    /// Returns why two nodes have not been members of one cluster since shortly before `at`. Other checks judge whether
+    /// they may lose each other, and how soon they have to be one cluster again.
+    pub(super) fn separation(
+        &self,
+        world: &World,
+        one: usize,
+        other: usize,
+        at: Instant,
+    ) -> Option<Excuse> {
+        let is_stranger = |node, peer| {
+            let joined = self.joins.get(&(node, peer));
+            !world.lists_alive(node, peer) || joined.is_some_and(|&time| time + RECOVERY > at)
+        };
+        Excuse::first([
+            (!world.have_common_key(one, other), Excuse::NoCommonKey),
+            (
+                is_stranger(one, other) || is_stranger(other, one),
+                Excuse::Rejoining,
+            ),
+        ])
+    }
+
     /// Returns the number of healthy nodes that have had a good path to all of `ends`.
     pub(super) fn peers_of(&self, world: &World, ends: &[usize], at: Instant) -> usize {
         let is_peer = |&node: &usize| {
@@ -123,9 +148,19 @@ impl Health {
 
 impl Terms for Health {
     fn observe(&mut self, seen: &Observation<'_>) {
-        if matches!(seen.what, What::Network(_)) {
-            let network = seen.world.network.significant_topology();
-            self.networks.record(seen.at, Some(network));
+        match seen.what {
+            What::Network(_) => {
+                let network = seen.world.network.significant_topology();
+                self.networks.record(seen.at, Some(network));
+            }
+            What::Event(Event::Member(change))
+                if change.kind == MemberEventKind::Join && seen.at > Instant::ZERO =>
+            {
+                if let Some(member) = seen.world.host_of(&change.member) {
+                    self.joins.insert((seen.node, member), seen.at);
+                }
+            }
+            _ => {}
         }
     }
 
@@ -150,15 +185,16 @@ impl Terms for Health {
         } = claim;
         let absence = |node| self.absence(world, node, since);
         if let Some(excuse) = absence(node).or_else(|| absence(origin)) {
-            Standing::Excused(excuse)
-        } else if self.is_good(world, origin, node, since) {
-            Standing::Due(
-                since + bound + ROUND_TRIPS * world.network.usual_round_trip(origin, node),
-            )
-        } else if self.have_relays(world, origin, node, since) {
-            Standing::Due(since + Settles::deadline(world))
-        } else {
-            Standing::Excused(Excuse::PoorPath)
+            return Standing::Excused(excuse);
         }
+        let due = if self.is_good(world, origin, node, since) {
+            since + bound + ROUND_TRIPS * world.network.usual_round_trip(origin, node)
+        } else if self.have_relays(world, origin, node, since) {
+            since + Settles::deadline(world)
+        } else {
+            return Standing::Excused(Excuse::PoorPath);
+        };
+        self.separation(world, origin, node, since)
+            .map_or(Standing::Due(due), Standing::Excused)
     }
 }

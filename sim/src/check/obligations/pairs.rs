@@ -163,6 +163,10 @@ impl Pairs {
                         Excuse::PoorPath,
                     ),
                     (silence >= shortest, Excuse::Unresponsive),
+                    (
+                        !world.have_common_key(observer, member),
+                        Excuse::NoCommonKey,
+                    ),
                 ])
             });
         if !world.excuses(Duty::PairPatience, excuse) {

@@ -82,14 +82,7 @@ impl Outages {
                 (host.refused || world.is_contested(node), Excuse::NoMember),
             ])
         };
-        let decrypts = |node: usize, peer: usize| {
-            let keyring = |node| world.node(node)?.keyring();
-            match (keyring(node), keyring(peer)) {
-                (Some(own), Some(peer)) => own.keys().contains(peer.primary()),
-                (own, peer) => own.is_none() && peer.is_none(),
-            }
-        };
-        let lack_key = || !decrypts(observer, member) || !decrypts(member, observer);
+        let lack_key = || !world.have_common_key(observer, member);
         of_node(member)
             .or_else(|| of_node(observer))
             .or_else(|| lack_key().then_some(Excuse::NoCommonKey))

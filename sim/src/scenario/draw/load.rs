@@ -21,6 +21,9 @@ impl Model {
     /// Generates the random scenario that `serf-sim explore` runs for a seed.
     #[must_use]
     pub fn draw(seed: u64, nodes: Option<usize>) -> Self {
+        if Draw::apart(seed, 41).has_sick_members(nodes) {
+            return Self::draw_with_sick_members(seed, nodes);
+        }
         let mut operations = Draw::apart(seed, 17);
         let huge = Draw::apart(seed, 31).huge_cluster();
         let large = huge

@@ -5,9 +5,10 @@
 use std::time::Duration;
 
 use super::{Draw, add, fault_at, repeated, seconds};
+use crate::check::settling_time;
 use crate::scenario::format::fault::recurrence::Recurrence;
 use crate::scenario::format::fault::{
-    Affected, Back, Crash, Fault, Flap, Links, Narrow, Partition, Slow, Traffic,
+    Affected, Back, Crash, Fault, Firewall, Flap, Links, Narrow, Partition, Slow, Starve, Traffic,
 };
 use crate::scenario::format::model::Model;
 use crate::scenario::format::tables::preset::Preset;
@@ -19,10 +20,13 @@ use crate::scenario::format::work::query::Query;
 use crate::scenario::format::work::workload::{Message, Writes};
 use crate::scenario::format::work::{Event, Work};
 
-/// The seconds at which the ailments begin, and at which the work and the run end.
+/// The seconds at which the ailments begin, and at which the work and the ailments end.
 const ONSET: u64 = 5;
 const WORK_ENDS: u64 = 150;
 const END: u64 = 180;
+
+/// The seconds for which the run goes on after the cluster has to have settled.
+const CALM: u64 = 20;
 
 /// The seconds at which one healthy member stops.
 const STOPS: [u64; 3] = [70, 100, 130];
@@ -30,7 +34,10 @@ const STOPS: [u64; 3] = [70, 100, 130];
 /// The smallest cluster in which most members are healthy to the end.
 const FEWEST_NODES: usize = 12;
 
-const AILMENTS: u64 = 10;
+/// One random scenario in this many is of this kind.
+const SEEDS_PER_DRAW: u64 = 8;
+
+const AILMENTS: u64 = 12;
 const SETTINGS: u64 = 4;
 
 impl Model {
@@ -49,6 +56,10 @@ impl Model {
         scenario.seed = seed;
         scenario.cluster.joined = Some(true);
         scenario.expect.pairs = true;
+        let params = scenario.params().expect("the defaults are valid");
+        let settling = settling_time(&params, draw.nodes).expect("they have both intervals");
+        scenario.expect.converged_within = Some(Span(settling));
+        scenario.lasts = Span(Duration::from_secs(END + CALM) + settling);
 
         let mut healthy = Vec::from_iter(0..draw.nodes);
         healthy.sort_by_cached_key(|_| draw.below(u64::MAX));
@@ -75,6 +86,11 @@ fn millis(count: u64) -> Span {
 }
 
 impl Draw {
+    /// Decides whether a random scenario of this size is one with sick members.
+    pub(super) fn has_sick_members(&mut self, nodes: Option<usize>) -> bool {
+        nodes.is_none_or(|nodes| nodes >= FEWEST_NODES) && self.one_in(SEEDS_PER_DRAW)
+    }
+
     /// Removes one node or up to a tenth of all from a shuffled list.
     fn take_few(&mut self, nodes: &mut Vec<usize>) -> Nodes {
         let count = 1 + self.below(self.nodes as u64 / 10) as usize;
@@ -83,7 +99,7 @@ impl Draw {
         Nodes::these(&few)
     }
 
-    /// Draws a fault of these nodes that lasts to the end.
+    /// Draws a fault of these nodes that outlasts the work.
     fn ailment(&mut self, nodes: Nodes, healthy: &[usize]) -> Fault {
         let mut fault = fault_at(seconds(ONSET));
         fault.lasts = Some(seconds(END - ONSET));
@@ -122,6 +138,19 @@ impl Draw {
                     lasts,
                 });
                 fault.pause = Some(Affected { nodes });
+                return fault;
+            }
+            9 => {
+                fault.starve = Some(Starve::new(nodes));
+                return fault;
+            }
+            10 => {
+                fault.firewall = Some(Firewall {
+                    side: nodes,
+                    other: None,
+                    traffic: Traffic::All,
+                    refuse: self.one_in(2),
+                });
                 return fault;
             }
             _ => {

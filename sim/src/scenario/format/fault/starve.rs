@@ -30,6 +30,17 @@ pub struct Starve {
     pub per_input: Span,
 }
 
+impl Starve {
+    pub(in crate::scenario) fn new(nodes: Nodes) -> Self {
+        Self {
+            nodes,
+            runs: usual_slice(),
+            stops: usual_stops(),
+            per_input: usual_cost(),
+        }
+    }
+}
+
 fn usual_slice() -> Span {
     Span(Duration::from_millis(3))
 }
