@@ -6,17 +6,18 @@
 use super::{Direct, fallback_delay};
 use crate::action::StreamFailure;
 use crate::broadcast::Broadcast;
-use crate::context::Cx;
 use crate::context::peer::Peer;
 use crate::context::timers::Timer;
+use crate::context::{Cx, Phase};
 use crate::event::MessageIntake;
 use crate::member::Profile;
+use crate::membership::Members;
 use crate::time::Instant;
 use crate::wire::message::{DirectKind, Payload, RawName, Refusal};
 
 impl Direct {
     /// Returns the refusal for a message that was not accepted, or `None` if its sender should try again.
-    pub(crate) fn refusal_for(&self, kind: DirectKind, failure: StreamFailure) -> Option<Refusal> {
+    pub(super) fn refusal_for(&self, kind: DirectKind, failure: StreamFailure) -> Option<Refusal> {
         let may_retry = kind == DirectKind::Message && self.message_intake != MessageIntake::Closed;
         match failure {
             StreamFailure::QueueFull if !may_retry => Some(Refusal::Full),
@@ -25,8 +26,25 @@ impl Direct {
         }
     }
 
+    /// Refuses a request for which the application has no room.
+    pub(crate) fn refuse_request(
+        &mut self,
+        from: &str,
+        id: u64,
+        members: &Members,
+        links: &mut Broadcast,
+        cx: &mut Cx,
+    ) {
+        if cx.phase != Phase::Stopped
+            && let Some(sender) = members.named(from.into())
+        {
+            cx.counters.refused_messages += 1;
+            self.refuse(&sender.profile, id, Refusal::Full, links, cx);
+        }
+    }
+
     /// Refuses a member's message or request. The member may be this node.
-    pub(crate) fn refuse(
+    pub(super) fn refuse(
         &mut self,
         sender: &Profile,
         id: u64,

@@ -1,20 +1,15 @@
 //! The commands for messages, requests and replies to one member.
 
-use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
 use crate::action::{CommandId, StreamFailure};
 use crate::context::Phase;
-use crate::context::outbox::{Output, StreamContent, StreamWrite};
-use crate::context::peer::Peer;
 use crate::error::CommandError;
 use crate::event::{MessageIntake, Request};
 use crate::journal::Input;
 use crate::time::Instant;
-use crate::transport::exchange::Closed;
-use crate::transport::kept::{KEPT, may_keep};
-use crate::wire::message::{Direct, DirectKind, Payload, Refusal};
+use crate::wire::message::DirectKind;
 
 impl Node {
     /// Sends a direct message to one member, which delivers it once as
@@ -86,13 +81,8 @@ impl Node {
     pub(super) fn refuse(&mut self, from: &str, id: u64, now: Instant) {
         self.begin_input(now, || Input::RefuseRequest(from, id));
         let Self { cx, members, .. } = self;
-        if cx.phase != Phase::Stopped
-            && let Some(sender) = members.named(from.into())
-        {
-            cx.counters.refused_messages += 1;
-            self.direct
-                .refuse(&sender.profile, id, Refusal::Full, &mut self.broadcast, cx);
-        }
+        self.direct
+            .refuse_request(from, id, members, &mut self.broadcast, cx);
     }
 
     pub(super) fn send_direct(
@@ -147,58 +137,6 @@ impl Node {
         if self.direct.message_intake != intake {
             self.tape.input(None, || Input::MessageIntake(intake));
             self.direct.message_intake = intake;
-        }
-    }
-
-    /// Handles a message from a link, and returns true if it is accepted. A sender that gets neither a receipt nor a
-    /// refusal tries a stream.
-    ///
-    /// `ack_to` is where the hop's ack goes, if the receipt may travel with it.
-    pub(super) fn on_linked_message(
-        &mut self,
-        message: &Direct<'_>,
-        kind: DirectKind,
-        ack_to: Option<SocketAddr>,
-    ) -> bool {
-        let Self { cx, members, .. } = self;
-        if let Err(failure) = self.direct.receive(message, kind, members, cx) {
-            if let Some(why) = self.direct.refusal_for(kind, failure)
-                && let Some(sender) = members.named(message.from)
-            {
-                self.direct
-                    .refuse(&sender.profile, message.id, why, &mut self.broadcast, cx);
-            }
-            return false;
-        }
-        if let Some(to) = ack_to {
-            self.broadcast.acks.push_receipt(to, message.id);
-        } else if let Some(sender) = members.named(message.from).filter(|it| it.profile.tree) {
-            let peer = Peer::member(&sender.profile, cx);
-            let receipt = Payload::Receipt(message.id);
-            self.broadcast.send(&peer, &receipt, cx);
-        }
-        true
-    }
-
-    /// Handles a message from a stream, which is kept for the next one if possible.
-    pub(super) fn on_streamed_message(
-        &mut self,
-        stream: StreamWrite,
-        message: &Direct<'_>,
-        kind: DirectKind,
-    ) -> Option<Closed> {
-        let Self { cx, transport, .. } = self;
-        if let Err(fault) = self.direct.receive(message, kind, &self.members, cx) {
-            return transport.refuse_stream_in(stream.wire, stream.id, fault, false, cx);
-        }
-        // The ack carries the lower half of the message's id.
-        let ack = |payload: &[u8]| StreamContent::Ack(message.id as u32, payload.to_vec());
-        if may_keep(cx) {
-            cx.push(Output::Write(stream, ack(KEPT)));
-            transport.keep_stream(stream.id, cx)
-        } else {
-            cx.push(Output::Write(stream, ack(&[])));
-            transport.close_stream(stream.id, Ok(()), cx)
         }
     }
 }

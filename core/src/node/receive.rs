@@ -14,8 +14,7 @@ use crate::intent::Intent;
 use crate::journal::Input;
 use crate::legacy::push_pull::listed_events;
 use crate::legacy::{Legacy, answer_versions};
-use crate::membership::Source;
-use crate::membership::same_endpoint;
+use crate::membership::{Source, same_endpoint};
 use crate::probe::{Acked, round_trips};
 use crate::push_pull::identify;
 use crate::push_pull::write::is_brief;
@@ -28,8 +27,8 @@ use crate::transport::streams::{IDENTIFY_SEQ, Purpose, Role};
 use crate::wire::Wire;
 use crate::wire::memberlist::{self, Unpacker};
 use crate::wire::message::{
-    Ack, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage, StateDelta,
-    StreamMessage,
+    Ack, Direct, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage,
+    StateDelta, StreamMessage,
 };
 use crate::wire::native::{self, MessageError, read_message, read_packet};
 
@@ -177,17 +176,9 @@ impl Node {
             Message::Recipient(_) | Message::BatchOffer(_) => {}
             Message::Checksums(checksums) => self.repair.received = Some(*checksums),
             Message::Digest(digest) => self.legacy.digest = Some(*digest),
-            // Older releases send small messages as datagrams.
             Message::Direct(message) => {
-                let Self { cx, members, .. } = self;
-                let result = self
-                    .direct
-                    .receive(message, DirectKind::Message, members, cx);
-                if let (Ok(()), Some(sender)) = (result, members.named(message.from)) {
-                    let to = Dest::unknown(sender.profile.addr, Wire::Native);
-                    let id = message.id;
-                    cx.push(Output::DirectAck { to, id });
-                }
+                self.direct
+                    .on_datagram(message, &self.members, &mut self.cx)
             }
             Message::DirectAck(id) => self.direct.on_result(*id, Ok(()), &mut self.cx),
             Message::StateDigest(digest) => self.legacy.on_state_digest(
@@ -589,5 +580,16 @@ impl Node {
                 self.transport.refuse_stream_in(wire, id, fault, sealed, cx)
             }
         }
+    }
+
+    fn on_streamed_message(
+        &mut self,
+        stream: StreamWrite,
+        message: &Direct<'_>,
+        kind: DirectKind,
+    ) -> Option<Closed> {
+        let Self { cx, members, .. } = self;
+        self.direct
+            .on_streamed_message(stream, message, kind, members, &mut self.transport, cx)
     }
 }

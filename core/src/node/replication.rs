@@ -75,10 +75,13 @@ impl Node {
         };
         match Payload::decode(&whole) {
             Some(Payload::Direct(message, kind)) => {
-                if self.on_linked_message(&message, kind, ack_to) {
-                    self.broadcast
-                        .acks
-                        .on_reassembled(fragment.hash, message.id);
+                let Self { cx, members, .. } = self;
+                let links = &mut self.broadcast;
+                if self
+                    .direct
+                    .on_linked_message(&message, kind, ack_to, members, links, cx)
+                {
+                    links.acks.on_reassembled(fragment.hash, message.id);
                 }
             }
             payload => self.on_payload(payload, source, None),
@@ -129,7 +132,9 @@ impl Node {
             Some(Payload::Tags(alive)) => self.on_tags(&alive),
             Some(Payload::Repair(message)) => self.on_repair(&message),
             Some(Payload::Direct(message, kind)) => {
-                self.on_linked_message(&message, kind, ack_to);
+                let links = &mut self.broadcast;
+                self.direct
+                    .on_linked_message(&message, kind, ack_to, members, links, cx);
             }
             Some(Payload::LagWarning { from, millis, .. }) => {
                 if cx.batches && members.named(from).is_some() {
