@@ -139,6 +139,7 @@ mod intent;
 pub mod journal;
 pub mod keyring;
 mod kv;
+mod leave;
 mod legacy;
 mod limits;
 mod member;

@@ -9,18 +9,90 @@ use crate::action::{CommandId, Outcome, StreamFailure};
 use crate::batch::Changes;
 use crate::context::Phase;
 use crate::error::CommandError;
-use crate::event::Cause;
+use crate::event::{Cause, MemberEventKind};
 use crate::gossip::{Sent, Subject};
 use crate::intent::{Intent, QueuedIntent};
 use crate::journal::Input;
+use crate::leave::Leave;
 use crate::member::{Name, Slot, Status};
-use crate::membership::IntentOutcome;
-use crate::membership::Source;
+use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::Record;
+use crate::membership::{IntentOutcome, Source};
 use crate::time::Instant;
 use crate::wire::message::{MemberTime, RawName};
 
 impl Node {
+    /// Leaves the cluster gracefully: delivers the replies in flight, broadcasts the leave, waits for it to propagate,
+    /// and stops. Completes with [`Outcome::Spread`], which is `complete` only if a member has acknowledged the
+    /// departure, or all peers are leaving or gone. The node stops even if the broadcast times out.
+    ///
+    /// The replies have twice [`stream_timeout`](crate::Config::stream_timeout). If one is still in flight then, the
+    /// node departs, and the leave is not `complete`.
+    ///
+    /// # Errors
+    /// Fails if the node is already leaving or has left.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// node.leave(now)?;
+    /// // Keep driving the node until `poll_action` returns `Action::Wait(None)`.
+    /// # Ok(()) }
+    /// ```
+    pub fn leave(&mut self, now: Instant) -> Result<CommandId, CommandError> {
+        self.begin_input(now, || Input::Leave);
+        match self.cx.phase {
+            Phase::Running => {}
+            Phase::Leaving => return Err(CommandError::AlreadyLeaving),
+            Phase::Stopped => return Err(CommandError::NotRunning),
+        }
+        self.cx.phase = Phase::Leaving;
+        self.abandon_probe();
+        let id = self.cx.take_command();
+        let timeout = self.cx.params.broadcast_timeout;
+        self.leave = Some(Leave::new(id, &self.members, &self.cx));
+        self.announce_leave();
+        let subject = Subject::Intent(self.cx.name.clone());
+        self.await_sent(id, subject, self.cx.now + timeout / 2);
+        Ok(id)
+    }
+
+    /// Handles [`Timer::Depart`](crate::context::timers::Timer::Depart), and gossips the departure once it is due.
+    pub(super) fn advance_departure(&mut self) {
+        self.direct.is_departing = true;
+        let Some(leave) = &mut self.leave else {
+            return;
+        };
+        if !leave.advance(&self.direct, &self.members, &mut self.cx) {
+            return;
+        }
+        let deadline = leave.depart(&mut self.members, &mut self.cx);
+        let (id, me) = (leave.id, self.cx.me);
+        self.report(me, MemberEventKind::Leave, Cause::Departed);
+        self.gossip.broadcast(me, Accuser::member(me), &mut self.cx);
+        if let Some(leave) = &mut self.leave {
+            leave.send_farewells(&self.members, &mut self.cx);
+        }
+        self.await_sent(id, Subject::Update(me), deadline);
+    }
+
+    /// Handles an ack. Returns `true` if it answers a ping with the departure.
+    pub(super) fn on_farewell_ack(&mut self, seq: u32) -> bool {
+        let leave = self.leave.as_mut();
+        leave.is_some_and(|leave| leave.on_ack(seq, &self.members, &mut self.cx))
+    }
+
+    /// Ends the wait for gossip if the last peer has left too. Nothing more would be sent until the deadline.
+    pub(super) fn on_member_left(&mut self) {
+        if let Some(leave) = &self.leave
+            && !self.members.has_live_peer(&self.cx)
+        {
+            self.gossip.time_out(leave.id, &mut self.cx);
+        }
+    }
+
     /// Marks a member as left throughout the cluster, which stops reconnection attempts. With
     /// `prune`, the member is also removed. Completes with [`Outcome::Spread`].
     ///
@@ -60,8 +132,11 @@ impl Node {
     }
 
     pub(super) fn on_sent(&mut self, sent: Sent) {
-        if self.leave.as_ref().is_some_and(|leave| leave.id == sent.id) {
-            return self.on_leave_sent(&sent);
+        if let Some(leave) = self.leave.as_mut().filter(|leave| leave.id == sent.id) {
+            if leave.on_sent(&sent, &self.members, &mut self.cx) {
+                self.advance_departure();
+            }
+            return;
         }
         let Sent {
             complete, packets, ..
@@ -89,7 +164,9 @@ impl Node {
         self.query_handler().end_queries_due(Instant::FAR_FUTURE);
         self.direct
             .fail_if(None, |_| true, StreamFailure::Reset, &mut self.cx);
-        self.end_leave();
+        if let Some(leave) = self.leave.take() {
+            leave.end(&self.members, &mut self.cx);
+        }
     }
 
     /// Handles an intent from gossip.
