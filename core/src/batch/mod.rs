@@ -14,12 +14,13 @@
 //! - `publisher`: broadcasting the reports that this node receives
 //! - `roots`: the choice of the root
 //! - `unsent`, `queue`, `pace`: the updates that wait, and for how long
-//! - `write`, `codec`: the content and the encoding of reports and batches
+//! - `write`, `read`, `codec`: the content and the encoding of reports and batches
 
 pub(crate) mod codec;
 mod pace;
 mod publisher;
 mod queue;
+pub(crate) mod read;
 mod reporter;
 mod roots;
 mod unsent;
@@ -42,8 +43,10 @@ use crate::dissemination::{Dissemination, GossipReason};
 use crate::gossip::Gossip;
 use crate::member::Slot;
 use crate::membership::suspicion::accuser::Accuser;
+use crate::membership::suspicion::verdicts::Verdict;
 use crate::membership::{Members, Source};
 use crate::time::{Instant, nanos};
+use crate::wire::message::RawName;
 
 /// Up to this many live members, one gossip packet holds an update about each.
 pub(crate) const SMALL_CLUSTER: usize = 32;
@@ -73,6 +76,12 @@ pub(crate) fn gossip_reason(members: &Members, cx: &Cx) -> Option<GossipReason> 
     }
 }
 
+/// Returns `true` if this node spreads its updates in batches.
+#[inline]
+pub(crate) fn uses_batches(members: &Members, cx: &Cx) -> bool {
+    gossip_reason(members, cx).is_none()
+}
+
 /// A node's two roles in spreading updates: it reports its own, and publishes those of its peers.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Batcher {
@@ -93,6 +102,44 @@ impl Batcher {
             Source::Cluster => {}
             Source::Local => self.reporter.push(slot, changes, cx),
             Source::Report => self.publisher.unsent.push(slot, changes, cx),
+        }
+    }
+
+    /// Notifies a live member that a peer lists it as dead.
+    pub(crate) fn notify(
+        &mut self,
+        name: RawName<'_>,
+        incarnation: u32,
+        source: Source,
+        members: &Members,
+        cx: &mut Cx,
+    ) {
+        if !self.awaits_refutations(cx)
+            && let Some(slot) = members.table().find(name)
+            && let Some(record) = members.get(slot)
+            && record.incarnation <= incarnation
+        {
+            self.push(slot, Changes::NOTICE, source, cx);
+        }
+    }
+
+    /// Has a large cluster begin the last round for a suspect that this node has timed. `health` is local health.
+    pub(crate) fn send_verdict(
+        &mut self,
+        verdict: Verdict,
+        health: u8,
+        members: &mut Members,
+        cx: &mut Cx,
+    ) {
+        if !uses_batches(members, cx) || members.is_verifying(verdict) {
+            return;
+        }
+        self.push(verdict.slot, Changes::VERDICT, Source::Local, cx);
+        // A node in poor health may be the one in trouble. It waits until the verdict comes back, or else for
+        // Lifeguard's longer timeout.
+        if health == 0 {
+            let by = cx.name.clone();
+            members.verify(alloc::vec![verdict], by, cx);
         }
     }
 

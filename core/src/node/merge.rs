@@ -280,7 +280,13 @@ impl Node {
                 name, incarnation, ..
             } = accused.accusation;
             if is_partition || uses_batches && accused.dead {
-                self.notify(name, incarnation, Source::Local);
+                self.batcher.notify(
+                    name,
+                    incarnation,
+                    Source::Local,
+                    &self.members,
+                    &mut self.cx,
+                );
             }
             if !is_partition {
                 self.on_accused_by_peer(accused, source);

@@ -22,7 +22,6 @@
 //! - `aliases`: released names of renamed methods
 
 mod aliases;
-mod batches;
 mod changed;
 mod clocks;
 mod commands;

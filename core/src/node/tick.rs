@@ -129,8 +129,22 @@ impl Node {
         }
         while let Some(expiry) = self.members.expire_suspicion(&mut self.cx) {
             match expiry {
-                Expiry::Verdict(verdict) => self.send_verdict(verdict),
+                Expiry::Verdict(verdict) => {
+                    let health = self.detector.health();
+                    self.batcher
+                        .send_verdict(verdict, health, &mut self.members, &mut self.cx);
+                }
                 Expiry::Failed(change, source) => self.changed(change, source),
+            }
+        }
+    }
+
+    /// Marks the suspects as failed that have not answered in their last round.
+    fn expire_rounds(&mut self) {
+        while let Some(verified) = self.members.expire_round(&mut self.cx) {
+            for verdict in verified.verdicts {
+                let change = self.members.accept(verdict, &verified.terms, &mut self.cx);
+                self.changed(change, Source::Cluster);
             }
         }
     }

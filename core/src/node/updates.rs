@@ -1,13 +1,20 @@
 //! Membership updates: applies those that arrive, and passes on those that are new.
 
+use alloc::borrow::ToOwned;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
 use super::Node;
+use crate::batch::codec::Update;
+use crate::batch::read::{Reading, refutes};
 use crate::batch::{self, Changes};
 use crate::gossip::accusation;
 use crate::intent::QueuedIntent;
 use crate::member::Slot;
 use crate::membership::suspicion::accuser::Accuser;
+use crate::membership::suspicion::verdicts::Verdict;
 use crate::membership::{Change, Novelty, Source};
-use crate::wire::message::{Accusation, Alive, Message, RawName};
+use crate::wire::message::{Accusation, Alive, Batch, Message, RawName};
 
 impl Node {
     #[inline(always)]
@@ -60,20 +67,107 @@ impl Node {
         self.changed(change, source);
     }
 
-    /// Notifies a live member that a peer lists it as dead.
-    pub(super) fn notify(&mut self, name: RawName<'_>, incarnation: u32, source: Source) {
-        if !self.batcher.awaits_refutations(&self.cx)
-            && let Some(slot) = self.members.table().find(name)
-            && let Some(record) = self.members.get(slot)
-            && record.incarnation <= incarnation
+    /// Applies a report or a batch, which the peer at `from` has sent or forwarded.
+    pub(super) fn on_batch(&mut self, batch: &Batch<'_>, from: SocketAddr) {
+        let Some(mut reading) = Reading::begin(batch, &mut self.members, &mut self.cx) else {
+            return;
+        };
+        let mut name = Vec::new();
+        while let Some((update, slot)) =
+            reading.next_update(&mut name, &self.batcher, &self.members, &self.cx)
         {
-            self.batcher
-                .push(slot, Changes::NOTICE, source, &mut self.cx);
+            self.on_update(RawName::new(&name), slot, update, &mut reading);
+            if let (Some(slot), Source::Cluster) = (slot, reading.source) {
+                self.batcher.on_batched(slot, &update, &self.members);
+            }
+        }
+        reading.finish(from, &mut self.batcher, &mut self.members, &mut self.cx);
+    }
+
+    /// Applies an update about the member called `name`, which is in `slot` if it is known.
+    #[inline]
+    fn on_update(
+        &mut self,
+        name: RawName<'_>,
+        slot: Option<Slot>,
+        update: Update<'_>,
+        reading: &mut Reading<'_>,
+    ) {
+        let source = reading.source;
+        let accusation = |incarnation, from| Accusation {
+            incarnation,
+            name,
+            from,
+        };
+        let peer = slot.filter(|slot| *slot != self.cx.me);
+        match (update, peer) {
+            (Update::Alive(_), Some(peer))
+                if reading.is_early_return(peer, &self.batcher, &self.members, &self.cx) => {}
+            (Update::Alive(alive), _) => self.on_alive_in(slot, &Alive { name, ..alive }, source),
+            (Update::Intent(intent), _) => self.on_intent_in(slot, name, intent, false, source),
+            (Update::Left(incarnation), _) => self.on_dead(&accusation(incarnation, name), source),
+            (Update::Refutation(incarnation, profile), _) => {
+                if let Some(slot) = slot {
+                    self.on_refutation(slot, incarnation, profile, source);
+                }
+            }
+            (Update::SuspectOfRoot(incarnation), Some(peer)) if source == Source::Cluster => {
+                self.on_batched_suspect(peer, incarnation, reading.accuser);
+            }
+            (Update::SuspectOfRoot(incarnation), _) => {
+                self.on_suspect(&accusation(incarnation, (&reading.sender).into()), source);
+            }
+            (Update::Suspect(incarnation, by), _) => {
+                let mut accuser = name.as_bytes().to_owned();
+                by.apply_to(&mut accuser);
+                let accuser = RawName::new(&accuser);
+                match peer {
+                    Some(peer) if source == Source::Cluster => {
+                        let by = self.members.accuser(accuser, &self.cx);
+                        self.on_batched_suspect(peer, incarnation, by);
+                    }
+                    // A root times what it publishes, in case the prober stops or is of version 0.1.3.
+                    _ => self.on_suspect(&accusation(incarnation, accuser), source),
+                }
+            }
+            (Update::Dead(incarnation, _), Some(slot))
+                if self.members.is_current(Verdict { slot, incarnation }) =>
+            {
+                let verdict = Verdict { slot, incarnation };
+                reading.on_verdict(verdict, &mut self.batcher, &self.members, &mut self.cx);
+            }
+            // The member has had no warning, so this counts like a dead message in gossip.
+            (Update::Dead(incarnation, _), _) => {
+                self.on_dead(&accusation(incarnation, (&reading.sender).into()), source);
+            }
+            (Update::Notice(incarnation), None) if slot.is_some() => {
+                self.on_suspect(&accusation(incarnation, name), source);
+            }
+            (Update::Notice(incarnation), _) if source == Source::Report => {
+                self.batcher
+                    .notify(name, incarnation, source, &self.members, &mut self.cx);
+            }
+            (Update::Notice(_), _) => {}
+        }
+    }
+
+    fn on_batched_suspect(&mut self, slot: Slot, incarnation: u32, by: Accuser) {
+        let Self { members, cx, .. } = self;
+        let change = members.on_batched_suspect(slot, incarnation, by, cx);
+        self.changed(change, Source::Cluster);
+    }
+
+    fn on_refutation(&mut self, slot: Slot, incarnation: u32, profile: [u8; 2], source: Source) {
+        if let Some(record) = self.members.get(slot)
+            && refutes(record, incarnation, profile)
+        {
+            let change = self.members.on_refutation(slot, incarnation, &mut self.cx);
+            self.changed(change, source);
         }
     }
 
     pub(super) fn uses_batches(&self) -> bool {
-        batch::gossip_reason(&self.members, &self.cx).is_none()
+        batch::uses_batches(&self.members, &self.cx)
     }
 
     /// Passes a change of a member's state on, by gossip or in a batch.
