@@ -159,6 +159,7 @@ mod repair;
 mod rng;
 mod secret;
 pub mod snapshot;
+mod spread;
 mod stats;
 mod status;
 pub mod tags;

@@ -26,7 +26,7 @@ OUT = ROOT / "target/mutants"
 TREE = OUT / "tree"
 
 FEATURES = "broadcast clock context coordinates direct events gossip kv legacy membership probe push_pull queries repair"
-PROTOCOL = [f"{folder}/**" for folder in f"{FEATURES} batch keyring leave node packet snapshot transport".split()]
+PROTOCOL = [f"{folder}/**" for folder in f"{FEATURES} batch keyring leave node packet snapshot spread transport".split()]
 # What only the agent calls, parsers of operator input, journals and the invariants themselves.
 NOT_PROTOCOL = ["coalesce.rs", "lossy.rs", "pattern.rs"]
 NOT_PROTOCOL += [f"core/src/node/{name}.rs" for name in ("aliases", "invariants", "replay")]

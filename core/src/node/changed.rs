@@ -1,28 +1,20 @@
 //! The consequences of a membership change.
 
-use alloc::vec::Vec;
-
 use super::Node;
 use crate::action::StreamFailure;
-use crate::clock::LamportTime;
 use crate::context::outbox::Output;
-use crate::context::query::QueuedQuery;
 use crate::event::{Cause, Event, MemberEventKind};
-use crate::kv::StateUpdate;
-use crate::legacy::Gateway;
-use crate::limits::user_event_fits;
 use crate::member::{Slot, Status};
-use crate::membership::Source;
 use crate::membership::table::record::State;
-use crate::membership::{Change, Novelty};
+use crate::membership::{Change, Novelty, Source};
 use crate::transport::exchange::Closed;
 use crate::transport::streams::{REFUSAL_SEQ, Role};
-use crate::wire::message::{self, Alive, Message, Payload, SerfMessage, StateDelta};
+use crate::wire::message::{Alive, Message};
 
 impl Node {
     /// Passes a change on to peers, and reports it to the application.
     pub(super) fn changed(&mut self, change: Change, source: Source) {
-        self.spread(&change, source);
+        self.spreader().spread_change(&change, source);
         match change {
             Change::None | Change::Confirmed { .. } => {}
             Change::Alive {
@@ -138,7 +130,7 @@ impl Node {
         self.cx.event(Event::NameConflict { holder, claimant });
         if slot == self.cx.me {
             let to_gossip = self.query_handler().begin_vote(claimant);
-            self.spread_query(to_gossip);
+            self.spreader().spread_query(to_gossip);
         } else if live {
             self.detector.contest(slot);
         }
@@ -210,31 +202,6 @@ impl Node {
         }
     }
 
-    /// Delivers an event without an origin, and gossips it on.
-    pub(super) fn on_user_event(&mut self, message: &message::UserEvent<'_>) {
-        let Some(event) = self.events.on_gossiped_event(message, &mut self.cx) else {
-            return;
-        };
-        if user_event_fits(message, self.packet_capacity()) {
-            // Gossip would send a dozen copies over a full link, and repair sends about one.
-            let has_repair = self.sends_by_tree() && !self.cx.params.push_pull_interval.is_zero();
-            if !(has_repair && self.cx.may_have_full_link()) {
-                self.gossip.queue_event(event, &mut self.cx);
-            }
-            return;
-        }
-        self.cx.counters.skipped_too_large += 1;
-        self.send_to_all(&Payload::GossipedEvent(*message));
-        Gateway::schedule_sync(&mut self.cx);
-    }
-
-    /// Delivers the events that the log has released.
-    pub(super) fn deliver_events(&mut self) {
-        for event in self.events.deliver_events(&self.bans, &mut self.cx) {
-            self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event.message())));
-        }
-    }
-
     /// Applies a tag update from the tree. It is passed on only if it also changes the member's state.
     pub(super) fn on_tags(&mut self, alive: &Alive<'_>) {
         let known = self.members.table().find(alive.name);
@@ -252,75 +219,7 @@ impl Node {
             } => self.on_announced(slot, Some(State::Alive), updated, cause),
             change => self.changed(change, Source::Cluster),
         }
-        self.forward_to_legacy(&Message::Alive(*alive));
-    }
-
-    /// Queues a query for gossip. Without peers it would wait, and reach them long after its timeout.
-    pub(super) fn spread_query(&mut self, to_gossip: Option<QueuedQuery>) {
-        if let Some(to_gossip) = to_gossip.filter(|_| self.members.table().live() > 1) {
-            self.gossip.queue_query(to_gossip, &mut self.cx);
-        }
-    }
-
-    /// Applies changes of a member's state. `from_legacy` is true unless they came over a link.
-    pub(super) fn on_state(&mut self, delta: &StateDelta<'_>, from_legacy: bool) {
-        if let Some(update) = self.states.apply(delta, &self.members, &mut self.cx) {
-            let legacy_owner = self
-                .members
-                .get(update.slot)
-                .is_some_and(|it| !it.profile.tree);
-            self.spread_state(
-                update,
-                update.slot == self.cx.me || from_legacy && legacy_owner,
-            );
-        }
-    }
-
-    /// Broadcasts this node's unsent changes of state, unless the links are congested.
-    pub(super) fn flush_state(&mut self) {
-        if self.states.has_unsent()
-            && !self.broadcast.is_congested(&self.members, &self.cx)
-            && let Some(update) = self.states.take_unsent(&self.cx)
-        {
-            if update.since == LamportTime::ZERO && self.cx.is_running() && self.sends_by_tree() {
-                // Just after a join, the state would overtake the gossip that introduces its owner.
-                let own = self.own_record().clone();
-                self.send_to_all(&Payload::Tags(own.alive()));
-            }
-            self.spread_state(update, true);
-        }
-    }
-
-    /// Passes a change of state on to legacy followers, and to the tree if it `enters` the tree here.
-    pub(super) fn spread_state(&mut self, update: StateUpdate, enters: bool) {
-        let Self {
-            cx,
-            members,
-            broadcast,
-            ..
-        } = self;
-        let mut buffer = Vec::new();
-        if (enters || members.table().legacy() > 0)
-            && let Some(delta) = self.states.encode(update, &mut buffer, members, cx.now)
-        {
-            if enters {
-                broadcast.send_to_all(&Payload::State(delta), None, members, cx);
-            }
-            self.legacy
-                .gateway
-                .forward(&Message::State(delta), broadcast, members, cx);
-        }
-    }
-
-    pub(super) fn send_to_all(&mut self, payload: &Payload<'_>) {
-        self.broadcast
-            .send_to_all(payload, None, &self.members, &mut self.cx);
-    }
-
-    pub(super) fn forward_to_legacy(&mut self, message: &Message<'_>) {
-        self.legacy
-            .gateway
-            .forward(message, &mut self.broadcast, &self.members, &mut self.cx);
+        self.spreader().forward_to_legacy(&Message::Alive(*alive));
     }
 
     /// Reports the end of a stream to the part that opened it.

@@ -17,8 +17,7 @@ use crate::journal::{Input, KeyMark};
 use crate::keyring::Keyring;
 use crate::keyring::report::KeyOperation;
 use crate::kv::data::{ClusterState, NodeState, StateScope, StateWrites};
-use crate::member::release;
-use crate::member::{Name, Profile};
+use crate::member::{Name, Profile, release};
 use crate::membership::admission::Waiting;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::State;
@@ -26,7 +25,6 @@ use crate::queries::responder::RespondError;
 use crate::query::{NoAnswer, QueryParams};
 use crate::tags::{self, Tags};
 use crate::time::Instant;
-use crate::wire::message::{Message, Payload, Sender, SerfMessage};
 use crate::wire::query::QueryKey;
 
 impl Node {
@@ -70,27 +68,12 @@ impl Node {
         }
         let id = self.cx.take_command();
         if same_place && self.sends_by_tree() && self.alive_count() > 1 {
-            let own = self.own_record().clone();
-            self.broadcast.send_to_all(
-                &Payload::Tags(own.alive()),
-                Some(id),
-                &self.members,
-                &mut self.cx,
-            );
-            self.forward_to_legacy(&Message::Alive(own.alive()));
+            self.spreader().spread_own_tags(id);
         } else {
             self.gossip.broadcast(me, Accuser::member(me), &mut self.cx);
             self.await_sent(id, Subject::Update(me), self.broadcast_deadline());
         }
         Ok(id)
-    }
-
-    /// Returns false if this node sends by gossip: by configuration, or because all its peers are
-    /// legacy members.
-    pub(super) fn sends_by_tree(&self) -> bool {
-        let table = self.members.table();
-        let only_legacy_peers = table.legacy() > 0 && table.legacy() + 1 >= table.live();
-        self.cx.tree && self.cx.params.gossip_burst > 0 && !only_legacy_peers
     }
 
     pub(super) fn broadcast_deadline(&self) -> Instant {
@@ -132,27 +115,7 @@ impl Node {
         self.cx.check_running()?;
         self.broadcast.check_capacity(&self.cx)?;
         let event = self.events.new_event(name, payload, coalesce, &self.cx)?;
-        let by_tree = self.sends_by_tree();
-        if !by_tree {
-            self.on_user_event(&event);
-        }
-        // Peers beyond a partition need the send time, which only the log keeps.
-        if by_tree || coalesce && self.cx.tree && self.cx.params.gossip_burst > 0 {
-            let chained = self.events.chain(event, &mut self.queries.rng, &self.cx);
-            let own = self.cx.name.clone();
-            let sender = Sender {
-                name: Some((&own).into()),
-                sent: self.events.send_clock.next(&self.cx).filter(|_| coalesce),
-            };
-            self.events
-                .on_chained_event(&chained, sender, Some(0), &mut self.cx);
-            if by_tree {
-                self.send_to_all(&Payload::Event(chained, sender));
-                self.deliver_events();
-            } else {
-                self.events.deliver_events(&self.bans, &mut self.cx);
-            }
-        }
+        self.spreader().spread_own_event(event);
         Ok(event.ltime)
     }
 
@@ -196,19 +159,7 @@ impl Node {
         });
         self.broadcast.check_capacity(&self.cx)?;
         let (key, to_gossip) = self.query_handler().query(name, payload, params)?;
-        match to_gossip
-            .as_ref()
-            .filter(|it| !it.is_about_keys())
-            .map(|it| it.message())
-        {
-            Some(message @ SerfMessage::Query(query))
-                if self.sends_by_tree() && self.alive_count() > 1 =>
-            {
-                self.send_to_all(&Payload::Query(query));
-                self.forward_to_legacy(&Message::Serf(message));
-            }
-            _ => self.spread_query(to_gossip),
-        }
+        self.spreader().spread_own_query(to_gossip);
         Ok(key)
     }
 
@@ -269,7 +220,7 @@ impl Node {
         now: Instant,
     ) -> Result<LamportTime, CommandError> {
         self.begin_input(now, || Input::SetState { key, value, ttl });
-        self.commit_state(
+        self.spreader().commit_state(
             StateScope::Local,
             &StateWrites::new().set(key, value).ttl(ttl),
         )
@@ -286,7 +237,8 @@ impl Node {
         if own.is_none_or(|own| own.value(key).is_none()) {
             return Ok(false);
         }
-        self.commit_state(StateScope::Local, &StateWrites::new().remove(key))
+        self.spreader()
+            .commit_state(StateScope::Local, &StateWrites::new().remove(key))
             .map(|_| true)
     }
 
@@ -308,26 +260,7 @@ impl Node {
         if scope != StateScope::Local {
             self.broadcast.check_capacity(&self.cx)?;
         }
-        self.commit_state(scope, writes)
-    }
-
-    fn commit_state(
-        &mut self,
-        scope: StateScope,
-        writes: &StateWrites,
-    ) -> Result<LamportTime, CommandError> {
-        let (version, changes) = self
-            .states
-            .write(scope, writes, &self.members, &mut self.cx)?;
-        if !changes.is_empty() {
-            let name = self.cx.name.clone();
-            self.send_to_all(&Payload::ClusterKeys {
-                from: (&name).into(),
-                changes: &changes,
-            });
-        }
-        self.flush_state();
-        Ok(version)
+        self.spreader().commit_state(scope, writes)
     }
 
     /// Replaces this node's defaults: local keys that rank below every written value, on any member.
@@ -343,7 +276,7 @@ impl Node {
         self.begin_input(now, || Input::StateDefaults(Cow::Borrowed(defaults)));
         self.states
             .set_defaults(defaults, &self.members, &mut self.cx)?;
-        self.flush_state();
+        self.spreader().flush_state();
         Ok(())
     }
 
@@ -373,7 +306,7 @@ impl Node {
         self.begin_input(now, || Input::RestoreState(Cow::Borrowed(saved)));
         self.states
             .restore_state(saved, &self.members, &mut self.cx)?;
-        self.flush_state();
+        self.spreader().flush_state();
         Ok(())
     }
 
@@ -416,7 +349,7 @@ impl Node {
         }
         if all_decided {
             self.states.apply_deferred(&self.members, &mut self.cx);
-            self.flush_state();
+            self.spreader().flush_state();
         }
     }
 
@@ -491,7 +424,7 @@ impl Node {
     ) -> Result<CommandId, CommandError> {
         self.begin_input(now, || Input::key_operation(operation));
         let (id, to_gossip) = self.query_handler().key_operation(operation)?;
-        self.spread_query(to_gossip);
+        self.spreader().spread_query(to_gossip);
         Ok(id)
     }
 

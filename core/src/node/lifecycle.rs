@@ -6,7 +6,6 @@
 
 use super::Node;
 use crate::action::{CommandId, Outcome, StreamFailure};
-use crate::batch::Changes;
 use crate::context::Phase;
 use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};
@@ -205,7 +204,7 @@ impl Node {
             intent,
             prune,
         };
-        self.spread_intent(slot, queued, source);
+        self.spreader().spread_intent(slot, queued, source);
         if prune && intent.is_leave() {
             self.prune(&name);
         }
@@ -245,7 +244,8 @@ impl Node {
                 true
             }
             IntentOutcome::Superseded(later) => {
-                self.queue_intent(self.cx.name.clone(), later, false);
+                let own = self.cx.name.clone();
+                self.spreader().gossip_intent(own, later, false);
                 false
             }
             IntentOutcome::Wrong => {
@@ -261,19 +261,15 @@ impl Node {
     pub(super) fn announce_join(&mut self) {
         let intent = Intent::join(self.member_clock.tick());
         self.members.set_own_intent(intent, &mut self.cx);
-        match self.uses_batches() {
-            true => self
-                .batcher
-                .push(self.cx.me, Changes::JOIN, Source::Local, &mut self.cx),
-            false => self.queue_intent(self.cx.name.clone(), intent, false),
-        }
+        self.spreader().spread_join(intent);
     }
 
     /// Broadcasts this node's leave intent.
     pub(super) fn announce_leave(&mut self) {
         let intent = Intent::leave(self.member_clock.tick());
         self.members.set_own_intent(intent, &mut self.cx);
-        self.queue_intent(self.cx.name.clone(), intent, false);
+        let own = self.cx.name.clone();
+        self.spreader().gossip_intent(own, intent, false);
     }
 
     /// Broadcasts a leave intent for a member. If that is this node, it refutes the intent.
@@ -295,21 +291,12 @@ impl Node {
             None => drop(self.members.keep_intent((&name).into(), intent, &self.cx)),
         }
         if name != self.cx.name {
-            self.queue_intent(name.clone(), intent, prune);
+            self.spreader().gossip_intent(name.clone(), intent, prune);
             if prune {
                 self.prune(&name);
             }
         }
         Ok(name)
-    }
-
-    fn queue_intent(&mut self, name: Name, intent: Intent, prune: bool) {
-        let queued = QueuedIntent {
-            name,
-            intent,
-            prune,
-        };
-        self.gossip.queue_intent(queued, &mut self.cx);
     }
 
     /// Removes a departed member. A leaving one is removed after its departure.

@@ -128,13 +128,13 @@ impl Node {
             } else if self.members.named(extension.from).is_some() {
                 self.states
                     .apply_sync(extension.key_values, dialled, &self.members, &mut self.cx);
-                self.flush_state();
+                self.spreader().flush_state();
             }
             if dialled {
                 self.repair_after_sync(extension);
             }
         }
-        self.deliver_events();
+        self.spreader().deliver_events();
         Ok(())
     }
 
@@ -351,7 +351,7 @@ impl Node {
                 Ok(StateEntry::Event(event))
                     if !join && !user_event_fits(&event, self.packet_capacity()) =>
                 {
-                    self.on_user_event(&event);
+                    self.spreader().on_user_event(&event);
                 }
                 Ok(StateEntry::Event(event)) => {
                     self.events.on_gossiped_event(&event, &mut self.cx);

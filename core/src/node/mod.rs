@@ -85,6 +85,7 @@ use crate::push_pull::redial::Redial;
 use crate::queries::{Queries, QueryHandler};
 use crate::repair::Repair;
 use crate::rng::{Purpose, Rng};
+use crate::spread::Spreader;
 use crate::tags;
 use crate::time::{Instant, nanos};
 use crate::transport::Transport;
@@ -177,6 +178,24 @@ impl Node {
             state: &mut self.queries,
             members: &self.members,
             envelope: &mut self.transport.envelope,
+            cx: &mut self.cx,
+        }
+    }
+
+    /// Lends the parts that pass news on.
+    #[inline(always)]
+    fn spreader(&mut self) -> Spreader<'_> {
+        Spreader {
+            gossip: &mut self.gossip,
+            batcher: &mut self.batcher,
+            broadcast: &mut self.broadcast,
+            legacy: &mut self.legacy,
+            events: &mut self.events,
+            states: &mut self.states,
+            members: &self.members,
+            bans: &self.bans,
+            envelope: &self.transport.envelope,
+            rng: &mut self.queries.rng,
             cx: &mut self.cx,
         }
     }

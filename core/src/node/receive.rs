@@ -171,7 +171,7 @@ impl Node {
             Message::HopAck(ack) => {
                 self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
                 self.share_delays();
-                self.flush_state();
+                self.spreader().flush_state();
             }
             Message::Recipient(_) | Message::BatchOffer(_) => {}
             Message::Checksums(checksums) => self.repair.received = Some(*checksums),
@@ -195,7 +195,7 @@ impl Node {
                 &mut self.transport.streams,
                 &mut self.cx,
             ),
-            Message::State(delta) => self.on_state(delta, true),
+            Message::State(delta) => self.spreader().on_state(delta, true),
             Message::IndirectDial(dial) => {
                 self.transport
                     .on_indirect_dial(from, wire, dial, &self.members, &mut self.cx)
@@ -214,10 +214,10 @@ impl Node {
             SerfMessage::JoinIntent(join) => {
                 self.on_intent(join.node, Intent::join(join.ltime), false);
             }
-            SerfMessage::UserEvent(event) => self.on_user_event(event),
+            SerfMessage::UserEvent(event) => self.spreader().on_user_event(event),
             SerfMessage::Query(query) => {
                 let to_gossip = self.on_query(query);
-                self.spread_query(to_gossip);
+                self.spreader().spread_query(to_gossip);
             }
             SerfMessage::QueryResponse(response) => self.query_handler().on_response(response),
             SerfMessage::Relay(relay) => self.query_handler().on_relay(wire, relay),
@@ -562,7 +562,7 @@ impl Node {
             }
             (Role::State, Ok(StreamMessage::State(states))) => {
                 for delta in native::Items::<StateDelta<'_>>::new(states).flatten() {
-                    self.on_state(&delta, true);
+                    self.spreader().on_state(&delta, true);
                 }
                 Ok(())
             }

@@ -103,7 +103,7 @@ impl Node {
         if self.repair.may_give_up_gaps(&self.cx) {
             self.events.log.expire(timeout, now);
         }
-        self.deliver_events();
+        self.spreader().deliver_events();
         let events = self.events.log.gaps(age, now);
         let states = self.states.gaps(age, timeout, &self.members, now);
         for (topic, gaps) in [(Topic::Events, events), (Topic::State, states)] {

@@ -54,7 +54,7 @@ impl Node {
             let name = self.cx.name.clone();
             let millis = delay.as_millis().try_into().unwrap_or(u32::MAX);
             let payload = payload((&name).into(), millis, self.cx.take_seq());
-            self.send_to_all(&payload);
+            self.spreader().send_to_all(&payload);
         }
     }
 
@@ -103,11 +103,12 @@ impl Node {
         match payload {
             Some(Payload::Event(chained, sender)) => {
                 events.on_chained_event(&chained, sender, Some(0), cx);
-                self.deliver_events();
+                self.spreader().deliver_events();
             }
             Some(Payload::GossipedEvent(event)) => {
                 if events.on_gossiped_event(&event, cx).is_some() {
-                    self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event)));
+                    self.spreader()
+                        .forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event)));
                 }
             }
             Some(Payload::Query(query)) if KeyOperation::is_asked_by(query.name) => {
@@ -117,15 +118,16 @@ impl Node {
                 // A legacy member's gossip can bring the query first, and that copy is not forwarded.
                 self.on_query(&query);
                 if self.queries.buffer.contains(query.key()) {
-                    self.forward_to_legacy(&Message::Serf(SerfMessage::Query(query)));
+                    self.spreader()
+                        .forward_to_legacy(&Message::Serf(SerfMessage::Query(query)));
                 }
             }
             Some(Payload::Response(response)) => self.query_handler().on_response(&response),
-            Some(Payload::State(delta)) => self.on_state(&delta, false),
+            Some(Payload::State(delta)) => self.spreader().on_state(&delta, false),
             Some(Payload::ClusterKeys { from, changes }) => {
                 if self.admission.is_none() || members.named(from).is_some() {
                     self.states.apply_cluster(changes, Some(from), members, cx);
-                    self.flush_state();
+                    self.spreader().flush_state();
                 }
             }
             Some(Payload::Batch(batch)) => self.on_batch(&batch, source),

@@ -86,7 +86,7 @@ impl Node {
             Timer::LargeEvent => self.legacy.gateway.sync(members, streams, cx),
             Timer::Link => {
                 self.expire_links();
-                self.flush_state();
+                self.spreader().flush_state();
             }
             Timer::Ack => self.broadcast.acks.release(cx),
             Timer::Path => self.paths.on_timer(members, cx),

@@ -117,18 +117,18 @@ impl Node {
             }
             Topic::Events => {
                 self.events.apply_log(delta, Past::default(), &mut self.cx);
-                self.deliver_events();
+                self.spreader().deliver_events();
             }
             Topic::State => {
                 for delta in Items::<StateDelta<'_>>::new(delta).flatten() {
-                    self.on_state(&delta, false);
+                    self.spreader().on_state(&delta, false);
                 }
             }
             Topic::GossipedEvents => self.events.apply_gossiped(delta, &mut self.cx),
             Topic::ClusterKeys => {
                 self.states
                     .apply_cluster(delta, None, &self.members, &mut self.cx);
-                self.flush_state();
+                self.spreader().flush_state();
             }
         }
     }

@@ -7,14 +7,11 @@ use core::net::SocketAddr;
 use super::Node;
 use crate::batch::codec::Update;
 use crate::batch::read::{Reading, refutes};
-use crate::batch::{self, Changes};
-use crate::gossip::accusation;
-use crate::intent::QueuedIntent;
 use crate::member::Slot;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::suspicion::verdicts::Verdict;
 use crate::membership::{Change, Novelty, Source};
-use crate::wire::message::{Accusation, Alive, Batch, Message, RawName};
+use crate::wire::message::{Accusation, Alive, Batch, RawName};
 
 impl Node {
     #[inline(always)]
@@ -164,69 +161,5 @@ impl Node {
             let change = self.members.on_refutation(slot, incarnation, &mut self.cx);
             self.changed(change, source);
         }
-    }
-
-    pub(super) fn uses_batches(&self) -> bool {
-        batch::uses_batches(&self.members, &self.cx)
-    }
-
-    /// Passes a change of a member's state on, by gossip or in a batch.
-    pub(super) fn spread(&mut self, change: &Change, source: Source) {
-        let me = Accuser::member(self.cx.me);
-        let (slot, by, source) = match *change {
-            // The member may have failed by the time this is sent. In its own name that is a leave.
-            Change::Alive { slot, .. } => (slot, me, source),
-            Change::Suspected { slot, by }
-            | Change::Confirmed { slot, by }
-            | Change::Gone { slot, by, .. } => (slot, by, source),
-            Change::RefutedHere { .. } => (self.cx.me, me, Source::Local),
-            Change::None | Change::Claimed { .. } | Change::Intent { .. } => return,
-        };
-        let uses_batches = self.uses_batches();
-        // Only gossip needs confirmations. With batches, every node verifies the verdict instead.
-        let is_confirmation = matches!(change, Change::Confirmed { .. });
-        if !is_confirmation && (uses_batches || source == Source::Report) {
-            let changes = Changes::of(change, slot, by);
-            self.batcher.push(slot, changes, source, &mut self.cx);
-        }
-        if !uses_batches {
-            self.gossip.broadcast(slot, by, &mut self.cx);
-        } else if !is_confirmation && self.members.table().unbatched() > 0 {
-            self.forward_update(slot, by);
-        }
-    }
-
-    /// Sends a member's state to the members without batches whose gateway this node is.
-    fn forward_update(&mut self, slot: Slot, by: Accuser) {
-        let Self { cx, members, .. } = self;
-        let Some(record) = members.get(slot) else {
-            return;
-        };
-        let by = || members.name_of(by).unwrap_or(&members.own(cx).profile.name);
-        let update = accusation(record, by).unwrap_or(Message::Alive(record.alive()));
-        self.legacy
-            .updates
-            .forward(&update, &mut self.broadcast, members, cx);
-    }
-
-    /// Passes an intent on. `slot` is `None` if its member is unknown.
-    pub(super) fn spread_intent(&mut self, slot: Option<Slot>, it: QueuedIntent, source: Source) {
-        // Batches are written from the table, which has neither unknown members nor prunes. The join
-        // intent of an unknown member follows with its announcement.
-        let is_unlisted = it.prune || slot.is_none() && it.intent.is_leave();
-        let is_gossiped = !self.uses_batches() || is_unlisted && source != Source::Cluster;
-        if let Some(slot) = slot
-            && (!is_gossiped || source == Source::Report)
-        {
-            self.batcher
-                .push(slot, Changes::INTENT, source, &mut self.cx);
-        }
-        if is_gossiped {
-            return self.gossip.queue_intent(it, &mut self.cx);
-        }
-        let message = Message::Serf(it.message());
-        self.legacy
-            .updates
-            .forward(&message, &mut self.broadcast, &self.members, &mut self.cx);
     }
 }

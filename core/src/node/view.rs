@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Node;
+use crate::batch;
 use crate::clock::LamportTime;
 use crate::config::Params;
 use crate::context::Phase;
@@ -16,6 +17,7 @@ use crate::member::{Member, Name};
 use crate::membership::table::record::Record;
 use crate::ownership::owners;
 use crate::reachability::Reachability;
+use crate::spread;
 use crate::stats::{Counters, QueueReport};
 use crate::wire::message::Payload;
 
@@ -224,6 +226,14 @@ impl Node {
 
     pub(super) fn own_record(&self) -> &Record {
         self.members.own(&self.cx)
+    }
+
+    pub(super) fn uses_batches(&self) -> bool {
+        batch::uses_batches(&self.members, &self.cx)
+    }
+
+    pub(super) fn sends_by_tree(&self) -> bool {
+        spread::sends_by_tree(&self.members, &self.cx)
     }
 
     /// Returns the bytes available for messages in a packet.

@@ -153,7 +153,7 @@ fn an_event_that_an_older_release_has_repaired_is_dated_by_its_age() {
         let (name, sent, cx) = (None, None, &mut receiver.cx);
         let stripped = crate::wire::message::Sender { name, sent };
         (receiver.events).on_chained_event(&chained, stripped, Some(age), cx);
-        receiver.deliver_events();
+        receiver.spreader().deliver_events();
         cluster.drain(1);
         assert_eq!(deploys(&cluster, 1), expected);
     }

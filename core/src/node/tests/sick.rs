@@ -50,11 +50,13 @@ fn warnings_of_a_lag_delay_no_isolated_failure() {
     let mut cluster = Cluster::joined(40, Config::lan());
     for n in [1, 2] {
         let from = name(n);
-        cluster.nodes[n].send_to_all(&Payload::LagWarning {
-            from: (&from).into(),
-            millis: 4_000,
-            seq: 0,
-        });
+        cluster.nodes[n]
+            .spreader()
+            .send_to_all(&Payload::LagWarning {
+                from: (&from).into(),
+                millis: 4_000,
+                seq: 0,
+            });
     }
     cluster.down.insert(7);
     cluster.run(10 * SECOND);
