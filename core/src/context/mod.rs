@@ -25,7 +25,7 @@ use self::dest::Dest;
 use self::outbox::{Outbox, Output};
 use self::partition::Partition;
 use self::peer::PeerId;
-use self::timers::Timers;
+use self::timers::{Timer, Timers};
 use crate::action::{CommandId, Outcome};
 use crate::config::Params;
 use crate::error::CommandError;
@@ -33,6 +33,9 @@ use crate::event::Event;
 use crate::member::{Name, Slot, name_hash};
 use crate::stats::Counters;
 use crate::time::Instant;
+
+/// Probe intervals without progress after which a gap in events or state is given up.
+pub(crate) const GAP_TIMEOUT_PROBES: u32 = 10;
 
 /// The phase of a node's life cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,6 +176,17 @@ impl Cx {
         let seq = self.next_seq;
         self.next_seq = seq.wrapping_add(1);
         seq
+    }
+
+    /// Returns how long a gap in events or state is left to retransmission before repair asks for it.
+    pub(crate) fn gap_delay(&self) -> Duration {
+        self.params.gossip_interval / 2
+    }
+
+    /// Makes sure that [`Timer::Gap`] runs.
+    pub(crate) fn watch_gaps(&mut self) {
+        self.timers
+            .set_earlier(Timer::Gap, self.now + self.gap_delay());
     }
 
     pub(crate) fn is_running(&self) -> bool {

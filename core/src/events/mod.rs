@@ -26,13 +26,12 @@ use self::send_time::{SendClock, wall_time_at};
 use crate::clock::window::Refused;
 use crate::clock::{LamportClock, LamportTime};
 use crate::config::Params;
-use crate::context::Cx;
+use crate::context::{Cx, GAP_TIMEOUT_PROBES};
 use crate::error::CommandError;
 use crate::event::Event;
 use crate::limits::check_user_event;
 use crate::membership::bans::Bans;
 use crate::membership::scaling;
-use crate::repair::{GAP_TIMEOUT_PROBES, watch_gaps};
 use crate::rng::Rng;
 use crate::time::Instant;
 use crate::user_event::UserEvent;
@@ -263,7 +262,7 @@ impl Events {
     pub(crate) fn deliver_events(&mut self, bans: &Bans, cx: &mut Cx) -> Vec<UserEvent> {
         self.report_unseen_times(cx);
         if self.log.has_gaps() {
-            watch_gaps(cx);
+            cx.watch_gaps();
         }
         let released = self
             .log

@@ -16,7 +16,6 @@ use crate::context::Cx;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::reconcile::{Delta, Entry, Request};
-use crate::repair::watch_gaps;
 use crate::time::Instant;
 use crate::wire::message::StateDelta;
 use crate::wire::native::append_item;
@@ -137,7 +136,7 @@ impl States {
         let before = store.get(slot);
         if before.has_gap_before(delta) {
             store.held.insert(slot, delta, cx.now);
-            watch_gaps(cx);
+            cx.watch_gaps();
             return None;
         }
         store.evict_departed(slot, members, cx);

@@ -61,7 +61,7 @@ impl Node {
                     incarnation,
                 });
                 self.detector.adjust_health(1, &mut self.cx);
-                self.plan_catch_up();
+                self.repair_handler().plan_catch_up();
             }
         }
     }

@@ -119,7 +119,8 @@ impl Node {
         let gossiped_before = self.events.gossiped.checksum();
         self.merge_state(sync, wire, arrival, tree_peer);
         if self.events.gossiped.checksum() != gossiped_before {
-            self.offer_to_neighbours(Topic::GossipedEvents, None);
+            self.repair_handler()
+                .offer_to_neighbours(Topic::GossipedEvents, None);
         }
         arrival.merge_events(extension, &mut self.events, &mut self.cx);
         if let Some(extension) = &extension {
@@ -131,7 +132,7 @@ impl Node {
                 self.spreader().flush_state();
             }
             if dialled {
-                self.repair_after_sync(extension);
+                self.repair_handler().repair_after_sync(extension);
             }
         }
         self.spreader().deliver_events();

@@ -33,14 +33,12 @@ mod lifecycle;
 mod merge;
 mod output;
 mod receive;
-mod repair;
 mod replay;
 mod replication;
 mod start;
 #[cfg(test)]
 mod tests;
 mod tick;
-mod topics;
 mod updates;
 mod view;
 
@@ -83,7 +81,7 @@ use crate::probe::Detector;
 use crate::push_pull::PushPull;
 use crate::push_pull::redial::Redial;
 use crate::queries::{Queries, QueryHandler};
-use crate::repair::Repair;
+use crate::repair::{Repair, RepairHandler};
 use crate::rng::{Purpose, Rng};
 use crate::spread::Spreader;
 use crate::tags;
@@ -178,6 +176,25 @@ impl Node {
             state: &mut self.queries,
             members: &self.members,
             envelope: &mut self.transport.envelope,
+            cx: &mut self.cx,
+        }
+    }
+
+    /// Lends repair its data and the parts that it uses.
+    #[inline(always)]
+    fn repair_handler(&mut self) -> RepairHandler<'_> {
+        RepairHandler {
+            repair: &mut self.repair,
+            members: &self.members,
+            admission: self.admission.as_deref_mut(),
+            member_clock: &mut self.member_clock,
+            query_clock: &mut self.queries.clock,
+            events: &mut self.events,
+            states: &mut self.states,
+            broadcast: &mut self.broadcast,
+            batcher: &self.batcher,
+            detector: &self.detector,
+            rng: &mut self.push_pull.rng,
             cx: &mut self.cx,
         }
     }

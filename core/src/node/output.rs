@@ -22,9 +22,9 @@ use crate::push_pull::write::{can_repair_with, list_budget, write_state, write_s
 use crate::queries::respond::relayed;
 use crate::time::Instant;
 use crate::wire::message::{
-    Ack, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage, StreamMessage,
+    Ack, Checksums, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage,
+    StreamMessage,
 };
-
 use crate::wire::{Wire, memberlist, native};
 
 impl Node {
@@ -77,7 +77,7 @@ impl Node {
                     to,
                     suspected,
                 }) => {
-                    let sums = to.tree.then(|| self.advertised_checksums()).flatten();
+                    let sums = self.checksums_for(to);
                     self.pack(|it| it.write_ping(seq, &target, to, suspected, sums, buf))
                 }
                 Some(Output::Ack {
@@ -86,7 +86,7 @@ impl Node {
                     notify,
                     forwarded,
                 }) => {
-                    let sums = to.tree.then(|| self.advertised_checksums()).flatten();
+                    let sums = self.checksums_for(to);
                     self.pack(|it| it.write_ack(seq, to, notify.as_ref(), sums, forwarded, buf))
                 }
                 Some(Output::Member(event)) => return Action::Event(Event::Member(event)),
@@ -104,6 +104,14 @@ impl Node {
                 return Action::SendDatagram { to };
             }
         }
+    }
+
+    /// Returns the checksums for a ping or an ack; `None` unless both nodes take part in repair.
+    #[inline]
+    fn checksums_for(&mut self, to: Dest) -> Option<Checksums> {
+        to.tree
+            .then(|| self.repair_handler().advertised_checksums())
+            .flatten()
     }
 
     #[inline(always)]
@@ -387,7 +395,7 @@ impl Node {
     ) -> Action {
         let start = buf.len();
         let clocks = self.clock_times();
-        let checksums = self.checksums();
+        let checksums = self.repair_handler().checksums();
         let Self {
             cx,
             members,

@@ -263,8 +263,8 @@ impl Node {
         // Matching checksums save the lookup of the sender.
         let mut may_be_unknown = checksums.is_none() || !self.events.buffer.has_joined();
         if let Some(theirs) = checksums {
-            let differ = self.on_checksums(theirs, |node| {
-                node.members
+            let differ = self.on_checksums(theirs, |members| {
+                members
                     .named(ping.source_name)
                     .filter(|it| it.profile.addr == to)
             });
@@ -283,7 +283,8 @@ impl Node {
             self.on_probed(ping, from, wire);
         }
         if let Some(theirs) = digest {
-            let own = (self.members_checksum(), &self.events.buffer);
+            let checksum = self.repair_handler().members_checksum();
+            let own = (checksum, &self.events.buffer);
             let Self {
                 cx,
                 members,
@@ -338,7 +339,7 @@ impl Node {
                     self.transport.streams.abandon(stream, &mut self.cx);
                 }
                 if let Some(theirs) = checksums {
-                    self.on_checksums(theirs, |node| node.members.get(slot));
+                    self.on_checksums(theirs, |members| members.get(slot));
                 }
             }
             Acked::Census { slot } => return self.paths.prefer_relay(slot),
@@ -357,7 +358,7 @@ impl Node {
                 }
                 self.share_delays();
                 if let Some(theirs) = checksums {
-                    self.on_checksums(theirs, |node| node.members.get(slot));
+                    self.on_checksums(theirs, |members| members.get(slot));
                 } else if !self.events.buffer.has_joined() {
                     // Repair begins only after the first push/pull.
                     self.push_pull.exchange_soon(&mut self.cx);

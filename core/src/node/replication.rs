@@ -1,12 +1,20 @@
-//! Passes the payloads that arrive over [links](crate::broadcast) to the parts whose data they carry.
+//! Passes the payloads that arrive over [links](crate::broadcast) to the parts whose data they carry, and
+//! applies what [repair](crate::repair) has fetched.
 
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
 use crate::batch::SMALL_CLUSTER;
+use crate::events::Past;
 use crate::keyring::report::KeyOperation;
-use crate::wire::message::{Class, Fragment, Hop, Message, Payload, RawName, SerfMessage};
+use crate::membership::Members;
+use crate::membership::table::record::Record;
+use crate::wire::message::{
+    Checksums, Class, Fragment, Hop, Message, Payload, RawName, RepairMessage, SerfMessage,
+    StateDelta, Topic,
+};
+use crate::wire::native::Items;
 
 impl Node {
     #[inline(never)]
@@ -158,6 +166,61 @@ impl Node {
             }
             Some(Payload::Fragment(_) | Payload::BatchFragment(_)) | None => {
                 cx.counters.skipped_unknown += 1
+            }
+        }
+    }
+
+    /// Sends a summary of each topic that differs. `peer` looks the member up, which is seldom needed.
+    /// Returns true if the members differ.
+    #[inline]
+    pub(super) fn on_checksums(
+        &mut self,
+        theirs: Checksums,
+        peer: impl Fn(&Members) -> Option<&Record>,
+    ) -> bool {
+        let Some(topics) = self.repair_handler().compare(theirs, &peer) else {
+            return false;
+        };
+        let mut members_differ = false;
+        for topic in topics {
+            members_differ |= topic == Topic::Members;
+            self.repair_handler().offer(topic, &peer);
+        }
+        members_differ
+    }
+
+    fn on_repair(&mut self, message: &RepairMessage<'_>) {
+        if let Some(fetched) = self.repair_handler().on_message(message) {
+            self.apply_delta(fetched.topic, fetched.delta);
+            self.repair_handler().on_applied(&fetched);
+        }
+    }
+
+    fn apply_delta(&mut self, topic: Topic, delta: &[u8]) {
+        match topic {
+            Topic::Members => {
+                let (entries, source) = self.repair_handler().read_members(delta);
+                self.merge_entries(
+                    entries.into_iter().map(Ok),
+                    source,
+                    |_, _| false,
+                    |_, ()| (),
+                );
+            }
+            Topic::Events => {
+                self.events.apply_log(delta, Past::default(), &mut self.cx);
+                self.spreader().deliver_events();
+            }
+            Topic::State => {
+                for delta in Items::<StateDelta<'_>>::new(delta).flatten() {
+                    self.spreader().on_state(&delta, false);
+                }
+            }
+            Topic::GossipedEvents => self.events.apply_gossiped(delta, &mut self.cx),
+            Topic::ClusterKeys => {
+                self.states
+                    .apply_cluster(delta, None, &self.members, &mut self.cx);
+                self.spreader().flush_state();
             }
         }
     }

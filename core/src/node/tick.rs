@@ -96,7 +96,7 @@ impl Node {
             }
             Timer::Census => self.advance_census(),
             Timer::Gap => self.repair_gaps(),
-            Timer::CatchUp => self.catch_up(),
+            Timer::CatchUp => self.repair_handler().catch_up(),
             Timer::Depart => self.advance_departure(),
             Timer::Stop => self.stop(),
         }
@@ -273,6 +273,13 @@ impl Node {
         while let Some(name) = self.members.due_prune(&mut self.cx) {
             self.prune(&name);
         }
+    }
+
+    /// Gives up old gaps, delivers the events behind them, and asks a peer for the other gaps.
+    fn repair_gaps(&mut self) {
+        let timeout = self.repair_handler().give_up_gaps();
+        self.spreader().deliver_events();
+        self.repair_handler().request_gaps(timeout);
     }
 
     fn expire_queries(&mut self) {

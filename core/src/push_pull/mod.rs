@@ -172,7 +172,7 @@ impl PushPull {
 
     /// Returns the failed members in the order in which a rejoin dials them.
     pub(crate) fn rejoin_order(&mut self, members: &Members, cx: &Cx) -> Vec<Slot> {
-        let order = Order::new(self.draw(), members.table().slots());
+        let order = Order::new(self.rng.next_u64(), members.table().slots());
         let is_failed = |slot: &_| {
             let record = members.get(*slot);
             record.is_some_and(|it| is_candidate(it, cx))
@@ -181,10 +181,5 @@ impl PushPull {
         failed.sort_by_key(|slot| !members.was_alive_in_snapshot(*slot));
         failed.truncate(MAX_SEEDS);
         failed
-    }
-
-    /// Returns a random number for choosing a peer.
-    pub(crate) fn draw(&mut self) -> u64 {
-        self.rng.next_u64()
     }
 }

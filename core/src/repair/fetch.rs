@@ -15,7 +15,7 @@ use crate::wire::message::Topic;
 
 /// Bytes asked for at first, and at least.
 pub(super) const MIN_BUDGET: u32 = 2 << 10;
-pub(crate) const MAX_BUDGET: u32 = 512 << 10;
+pub(super) const MAX_BUDGET: u32 = 512 << 10;
 
 /// The factor by which the budget can grow from one delta to the next.
 const GROWTH: u32 = 4;

@@ -1,4 +1,4 @@
-//! Schedules repair: the one protocol by which a node recovers what broadcast or gossip has missed.
+//! Repair: the one protocol by which a node recovers what broadcast or gossip has missed.
 //!
 //! ```text
 //! A                                B
@@ -9,29 +9,31 @@
 //! ```
 //!
 //! B does the same in the other direction. A node that has seen a gap starts with the request. All
-//! messages travel over [links](super::broadcast), so repair needs no streams. This part owns the
-//! timing and the limits. `reconcile` finds the entries that differ, and `node/repair.rs` connects both to the data.
+//! messages travel over [links](super::broadcast), so repair needs no streams. This file has the
+//! timing and the limits, and `reconcile` finds the entries that differ.
 //!
 //! A *backlog* is a difference that takes more than one small delta. A node that receives one offers each piece to
 //! its neighbours on the ring, by sending them a summary, and stops comparing checksums with other peers. A fetch
 //! ends if neighbours supply its data sooner. A site therefore gets its backlog over a slow link about once.
 //!
+//! - `steps`: comparing checksums, asking for gaps, and answering peers
+//! - `topics`: the data sets that are compared
 //! - `fetch`: the transfers in flight, with their sizes and timeouts
 //! - `sites`: the members that may be behind a slow link
 
 mod fetch;
 pub(crate) mod sites;
+mod steps;
+mod topics;
 
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::fetch::MAX_BUDGET;
 use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET};
-
+pub(crate) use self::steps::RepairHandler;
 use crate::context::Cx;
-use crate::context::timers::Timer;
 use crate::member::Profile;
 use crate::membership::Members;
 use crate::time::Instant;
@@ -62,9 +64,6 @@ const SERVING_BURST: Duration = Duration::from_secs(1);
 
 /// Probe intervals for which matching member checksums make a full push/pull unnecessary.
 const AGREEMENT_PROBES: u32 = 8;
-
-/// Probe intervals without progress after which a gap is given up.
-pub(crate) const GAP_TIMEOUT_PROBES: u32 = 10;
 
 /// The same after a sign of a backlog. On a slow link, a node can wait long for its turn.
 const BACKLOG_PATIENCE_PROBES: u32 = 45;
@@ -349,16 +348,6 @@ impl Repair {
 fn may_have_backlog(cx: &Cx) -> bool {
     let patience = cx.params.probe_interval * BACKLOG_PATIENCE_PROBES;
     cx.partition.has_reunited(patience, cx)
-}
-
-/// Returns how long a gap is left to retransmission before repair asks for it.
-pub(crate) fn gap_delay(cx: &Cx) -> Duration {
-    cx.params.gossip_interval / 2
-}
-
-/// Makes sure that [`Timer::Gap`] runs.
-pub(crate) fn watch_gaps(cx: &mut Cx) {
-    cx.timers.set_earlier(Timer::Gap, cx.now + gap_delay(cx));
 }
 
 #[cfg(test)]

@@ -1,40 +1,40 @@
-//! The data sets of [`repair`](crate::repair). Each topic provides a checksum, its entries, a delta and a way to
-//! apply one.
+//! The data sets of repair. Each topic provides a checksum, its entries and a delta.
+//!
+//! Every probe needs the checksums. They are always inlined, so that the handler is not built in memory for them.
 
 use alloc::vec::Vec;
 
-use super::Node;
-use crate::events::Past;
+use super::RepairHandler;
 use crate::membership::{MemberItem, Source};
 use crate::reconcile::{Delta, Entry, Request};
-use crate::wire::message::{Checksums, StateDelta, Topic};
+use crate::wire::message::{Checksums, SyncEntry, Topic};
 use crate::wire::native::Items;
 
 /// The bits of a checksum that are sent: a varint of four bytes.
 const CHECKSUM_MASK: u32 = (1 << 28) - 1;
 
-impl Node {
+impl RepairHandler<'_> {
     /// Returns a hash of the live members and the member clock.
-    #[inline]
-    pub(super) fn members_checksum(&self) -> u64 {
+    #[inline(always)]
+    pub(crate) fn members_checksum(&self) -> u64 {
         let refused = self.admission.as_ref().map_or(0, |it| it.live_digest());
         let live = self.members.table().live_digest().wrapping_add(refused);
         live.wrapping_add(self.member_clock.time().get())
     }
 
     /// Returns a hash of the live members' metadata. The digests of earlier releases do not cover it.
-    #[inline]
+    #[inline(always)]
     fn meta_checksum(&self) -> u64 {
         let refused = self.admission.iter().flat_map(|it| it.refused_records());
         let listed = self.members.table().meta_digest();
         refused.fold(listed, |sum, it| sum.wrapping_add(it.meta_share()))
     }
 
-    #[inline]
-    pub(super) fn checksums(&mut self) -> Checksums {
+    #[inline(always)]
+    pub(crate) fn checksums(&mut self) -> Checksums {
         // Every probe comes here, and most clusters have no state.
         let states = if self.states.is_in_use() {
-            self.states.state_digest(&self.members)
+            self.states.state_digest(self.members)
         } else {
             0
         };
@@ -50,7 +50,7 @@ impl Node {
             topics[Topic::State as usize] = 0;
             topics[Topic::ClusterKeys as usize] = 0;
         }
-        let query_clock = self.queries.clock.time();
+        let query_clock = self.query_clock.time();
         Checksums {
             topics,
             query_clock,
@@ -64,7 +64,7 @@ impl Node {
                 self.members.entries(refused, self.member_clock.time())
             }
             Topic::Events => self.events.log.entries(),
-            Topic::State => self.states.entries(&self.members),
+            Topic::State => self.states.entries(self.members),
             Topic::GossipedEvents => self.events.gossiped.entries(),
             Topic::ClusterKeys => self.states.cluster_entries(),
         }
@@ -95,41 +95,22 @@ impl Node {
         Some(out)
     }
 
-    pub(super) fn apply(&mut self, topic: Topic, delta: &[u8]) {
-        match topic {
-            Topic::Members => {
-                let entries = Items::new(delta).flatten().filter_map(|item| match item {
-                    MemberItem::Member(entry) => Some(entry),
-                    MemberItem::Clock(time) => {
-                        let _ = self.member_clock.witness(time.before(1));
-                        None
-                    }
-                });
-                let entries: Vec<Result<_, ()>> = entries.map(Ok).collect();
-                // A delta of more than a packet means that this node has missed batches, so the cluster knows its
-                // updates. Those of a smaller one are passed on, because the root may lack them too.
-                let source = if delta.len() > self.cx.packet_capacity {
-                    Source::Cluster
-                } else {
-                    Source::Local
-                };
-                self.merge_entries(entries.into_iter(), source, |_, _| false, |_, ()| ());
+    /// Returns the entries in a delta of the members, and how to pass them on. It also witnesses the delta's clock.
+    pub(crate) fn read_members<'a>(&mut self, delta: &'a [u8]) -> (Vec<SyncEntry<'a>>, Source) {
+        let entries = Items::new(delta).flatten().filter_map(|item| match item {
+            MemberItem::Member(entry) => Some(entry),
+            MemberItem::Clock(time) => {
+                let _ = self.member_clock.witness(time.before(1));
+                None
             }
-            Topic::Events => {
-                self.events.apply_log(delta, Past::default(), &mut self.cx);
-                self.spreader().deliver_events();
-            }
-            Topic::State => {
-                for delta in Items::<StateDelta<'_>>::new(delta).flatten() {
-                    self.spreader().on_state(&delta, false);
-                }
-            }
-            Topic::GossipedEvents => self.events.apply_gossiped(delta, &mut self.cx),
-            Topic::ClusterKeys => {
-                self.states
-                    .apply_cluster(delta, None, &self.members, &mut self.cx);
-                self.spreader().flush_state();
-            }
-        }
+        });
+        // A delta of more than a packet means that this node has missed batches, so the cluster knows its
+        // updates. Those of a smaller one are passed on, because the root may lack them too.
+        let source = if delta.len() > self.cx.packet_capacity {
+            Source::Cluster
+        } else {
+            Source::Local
+        };
+        (entries.collect(), source)
     }
 }

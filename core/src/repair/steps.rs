@@ -1,77 +1,113 @@
-//! The steps of [`repair`](crate::repair): comparing checksums, asking for gaps, and answering peers.
+//! The steps of repair: comparing checksums, asking for gaps, and answering peers.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
-use super::Node;
+use super::fetch::MAX_BUDGET;
+use super::{Applied, Repair, sites};
+use crate::batch::{Batcher, uses_batches};
+use crate::broadcast::Broadcast;
+use crate::clock::LamportClock;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
+use crate::context::{Cx, GAP_TIMEOUT_PROBES};
+use crate::events::Events;
+use crate::kv::States;
+use crate::membership::Members;
+use crate::membership::admission::Admission;
 use crate::membership::table::record::{Record, State};
+use crate::probe::Detector;
 use crate::reconcile::{Request, summarize};
-use crate::repair::{Applied, GAP_TIMEOUT_PROBES, MAX_BUDGET, gap_delay, sites, watch_gaps};
+use crate::rng::Rng;
 use crate::wire::message::{Checksums, Payload, RepairMessage, RepairStep, SyncExtension, Topic};
 use crate::wire::native::Items;
 
-impl Node {
+/// Repair, with the data that it compares and the parts that it uses while it handles one input.
+pub(crate) struct RepairHandler<'a> {
+    pub(crate) repair: &'a mut Repair,
+    pub(crate) members: &'a Members,
+    pub(crate) admission: Option<&'a mut Admission>,
+    pub(crate) member_clock: &'a mut LamportClock,
+    pub(crate) query_clock: &'a mut LamportClock,
+    pub(crate) events: &'a mut Events,
+    pub(crate) states: &'a mut States,
+    pub(crate) broadcast: &'a mut Broadcast,
+    pub(crate) batcher: &'a Batcher,
+    pub(crate) detector: &'a Detector,
+    pub(crate) rng: &'a mut Rng,
+    pub(crate) cx: &'a mut Cx,
+}
+
+/// A delta from a peer. The caller applies it, and then passes it to [`RepairHandler::on_applied`].
+pub(crate) struct Fetched<'a> {
+    pub(crate) topic: Topic,
+    pub(crate) delta: &'a [u8],
+    peer: Peer,
+    is_truncated: bool,
+    /// The topic's checksum and the count of duplicate events, before the delta is applied.
+    checksum: u32,
+    duplicates: u64,
+}
+
+impl RepairHandler<'_> {
     /// Returns the checksums for a ping or an ack; `None` if this node takes no part in repair.
-    #[inline]
-    pub(super) fn advertised_checksums(&mut self) -> Option<Checksums> {
+    #[inline(always)]
+    pub(crate) fn advertised_checksums(&mut self) -> Option<Checksums> {
         let own = self.compared_checksums()?;
-        Some(self.repair.advertise(own, &self.cx))
+        Some(self.repair.advertise(own, self.cx))
     }
 
-    #[inline]
+    #[inline(always)]
     fn compared_checksums(&mut self) -> Option<Checksums> {
         let enabled = self.cx.tree && !self.cx.params.push_pull_interval.is_zero();
         if !enabled || !self.events.buffer.has_joined() {
             return None;
         }
         let mut own = self.checksums();
-        if !self.cx.is_running() || self.batcher.is_unsettled(&self.cx) {
+        if !self.cx.is_running() || self.batcher.is_unsettled(self.cx) {
             own.topics[Topic::Members as usize] = 0;
         }
         Some(own)
     }
 
-    /// Sends a summary of each topic that differs. `peer` looks the member up, which is seldom needed.
-    /// Returns true if the members differ.
-    #[inline]
-    pub(super) fn on_checksums(
+    /// Compares the checksums on a probe, and returns the topics that differ; `None` if this node takes no part in
+    /// repair. `peer` looks their sender up, which is seldom needed.
+    #[inline(always)]
+    pub(crate) fn compare<P: Fn(&Members) -> Option<&Record>>(
         &mut self,
         theirs: Checksums,
-        peer: impl Fn(&Self) -> Option<&Record>,
-    ) -> bool {
-        let Some(own) = self.compared_checksums() else {
-            return false;
-        };
-        if theirs.query_clock > own.query_clock && peer(self).is_some() {
-            let _ = self.queries.clock.witness(theirs.query_clock.before(1));
+        peer: &P,
+    ) -> Option<impl Iterator<Item = Topic> + use<P>> {
+        let own = self.compared_checksums()?;
+        if theirs.query_clock > own.query_clock && peer(self.members).is_some() {
+            let _ = self.query_clock.witness(theirs.query_clock.before(1));
         }
-        let mut members_differ = false;
-        for topic in self.repair.compare(own, theirs, &self.cx) {
-            members_differ |= topic == Topic::Members;
-            let member = peer(self).filter(|member| {
-                self.repair
-                    .may_offer_to(&member.profile, topic, &self.members, &self.cx)
-            });
-            if let Some(peer) = self.repair_peer(member) {
-                self.send_summary(&peer, topic);
-            }
+        Some(self.repair.compare(own, theirs, self.cx))
+    }
+
+    /// Sends a summary of a topic that differs, if it is that peer's turn.
+    pub(crate) fn offer(&mut self, topic: Topic, peer: impl Fn(&Members) -> Option<&Record>) {
+        let member = peer(self.members).filter(|member| {
+            self.repair
+                .may_offer_to(&member.profile, topic, self.members, self.cx)
+        });
+        if let Some(peer) = self.repair_peer(member) {
+            self.send_summary(&peer, topic);
         }
-        members_differ
     }
 
     /// Schedules a repair of the members, from a refutation until local health has recovered. The node may
     /// miss the batches that end a partition, and its next probe may be many intervals away.
-    pub(super) fn plan_catch_up(&mut self) {
-        if self.detector.health() > 0 && self.uses_batches() {
+    pub(crate) fn plan_catch_up(&mut self) {
+        if self.detector.health() > 0 && uses_batches(self.members, self.cx) {
             let at = self.cx.now + self.cx.time_of_probes(1);
             self.cx.timers.set_earlier(Timer::CatchUp, at);
         }
     }
 
     /// Asks a peer for a summary of its members, unless their checksum has matched a peer's.
-    pub(super) fn catch_up(&mut self) {
-        if self.batcher.is_merging(&self.cx) {
+    pub(crate) fn catch_up(&mut self) {
+        if self.batcher.is_merging(self.cx) {
             return self.plan_catch_up();
         }
         if self.repair.last_members_checksum() != self.checksums().topics[Topic::Members as usize]
@@ -83,11 +119,11 @@ impl Node {
     }
 
     /// Repairs, in both directions, what still differs after a push/pull that this node started.
-    pub(super) fn repair_after_sync(&mut self, theirs: &SyncExtension<'_>) {
+    pub(crate) fn repair_after_sync(&mut self, theirs: &SyncExtension<'_>) {
         let own = self.checksums();
         let mut checksums = theirs.checksums;
         checksums.topics[Topic::Members as usize] = 0;
-        for topic in self.repair.compare(own, checksums, &self.cx) {
+        for topic in self.repair.compare(own, checksums, self.cx) {
             if let Some(peer) = self.repair_peer(self.members.named(theirs.from)) {
                 self.send_summary(&peer, topic);
                 self.send_repair(&peer, topic, RepairStep::Continue, &[]);
@@ -95,24 +131,28 @@ impl Node {
         }
     }
 
-    /// Asks a peer for the gaps that retransmission has not closed, and gives up old ones.
-    pub(super) fn repair_gaps(&mut self) {
-        let age = gap_delay(&self.cx);
-        let now = self.cx.now;
+    /// Gives up old gaps in the events. Returns the age at which that happens.
+    pub(crate) fn give_up_gaps(&mut self) -> Duration {
         let timeout = self.cx.patience_of_probes(GAP_TIMEOUT_PROBES);
-        if self.repair.may_give_up_gaps(&self.cx) {
-            self.events.log.expire(timeout, now);
+        if self.repair.may_give_up_gaps(self.cx) {
+            self.events.log.expire(timeout, self.cx.now);
         }
-        self.spreader().deliver_events();
+        timeout
+    }
+
+    /// Asks a peer for the gaps that retransmission has not closed. Those in the state are given up after `timeout`.
+    pub(crate) fn request_gaps(&mut self, timeout: Duration) {
+        let age = self.cx.gap_delay();
+        let now = self.cx.now;
         let events = self.events.log.gaps(age, now);
-        let states = self.states.gaps(age, timeout, &self.members, now);
+        let states = self.states.gaps(age, timeout, self.members, now);
         for (topic, gaps) in [(Topic::Events, events), (Topic::State, states)] {
-            if gaps.is_empty() || self.repair.is_awaiting(topic, &self.cx) {
+            if gaps.is_empty() || self.repair.is_awaiting(topic, self.cx) {
                 continue;
             }
-            let peer = if self.repair.is_receiving_backlog(topic, &self.cx) {
+            let peer = if self.repair.is_receiving_backlog(topic, self.cx) {
                 self.random_neighbour()
-            } else if self.repair.spares_far_links(&self.cx) {
+            } else if self.repair.spares_far_links(self.cx) {
                 self.random_peer_in_site()
             } else {
                 self.random_repair_peer()
@@ -122,17 +162,18 @@ impl Node {
             }
         }
         if self.states.has_gaps() {
-            watch_gaps(&mut self.cx);
+            self.cx.watch_gaps();
         }
     }
 
-    pub(super) fn on_repair(&mut self, message: &RepairMessage<'_>) {
+    /// Handles a peer's message. Returns its delta, if it has one.
+    pub(crate) fn on_message<'a>(&mut self, message: &RepairMessage<'a>) -> Option<Fetched<'a>> {
         let RepairMessage {
             topic, step, body, ..
         } = *message;
         let Some(peer) = self.repair_peer(self.members.named(message.from)) else {
             self.cx.counters.dropped_unknown_member += 1;
-            return;
+            return None;
         };
         match step {
             RepairStep::Continue => self.send_summary(&peer, topic),
@@ -140,7 +181,7 @@ impl Node {
             RepairStep::Request { budget } => {
                 // On a slow link, requests time out while their answer is still being sent.
                 // Answering each again would fill the link with copies.
-                if self.repair.may_serve(&mut self.cx)
+                if self.repair.may_serve(self.cx)
                     && !self.broadcast.has_unsent_delta(&peer, topic)
                     && let Some(delta) = self.delta(topic, body, budget.min(MAX_BUDGET) as usize)
                 {
@@ -148,18 +189,28 @@ impl Node {
                     self.send_repair(&peer, topic, RepairStep::Delta { truncated }, &delta.list);
                 }
             }
-            RepairStep::Delta { truncated } => self.on_delta(&peer, topic, body, truncated),
+            RepairStep::Delta { truncated } => {
+                return Some(Fetched {
+                    topic,
+                    delta: body,
+                    peer,
+                    is_truncated: truncated,
+                    checksum: self.checksums().topics[topic as usize],
+                    duplicates: self.cx.counters.duplicate_events,
+                });
+            }
         }
+        None
     }
 
     fn on_summary(&mut self, peer: &Peer, topic: Topic, summary: &[u8]) {
         let addr = peer.dest.addr;
         let is_neighbour = || {
-            let neighbours = sites::neighbours(&mut self.broadcast, &self.members, &self.cx);
+            let neighbours = sites::neighbours(self.broadcast, self.members, self.cx);
             neighbours.iter().any(|neighbour| neighbour.id == peer.id)
         };
-        if !self.repair.may_request(topic, addr, is_neighbour, &self.cx)
-            || !self.repair.may_serve(&mut self.cx)
+        if !self.repair.may_request(topic, addr, is_neighbour, self.cx)
+            || !self.repair.may_serve(self.cx)
         {
             return;
         }
@@ -176,10 +227,16 @@ impl Node {
         self.send_request(peer, topic, request, summary.len());
     }
 
-    fn on_delta(&mut self, peer: &Peer, topic: Topic, delta: &[u8], is_truncated: bool) {
-        let checksum = self.checksums().topics[topic as usize];
-        let duplicates_before = self.cx.counters.duplicate_events;
-        self.apply(topic, delta);
+    /// Continues the transfer after a delta has been applied.
+    pub(crate) fn on_applied(&mut self, fetched: &Fetched<'_>) {
+        let Fetched {
+            topic,
+            delta,
+            ref peer,
+            is_truncated,
+            checksum,
+            duplicates: duplicates_before,
+        } = *fetched;
         let is_progress = self.checksums().topics[topic as usize] != checksum;
         if topic == Topic::Members
             && !is_progress
@@ -196,22 +253,22 @@ impl Node {
         };
         if self
             .repair
-            .on_delta(topic, peer.dest.addr, applied, &self.cx)
+            .on_delta(topic, peer.dest.addr, applied, self.cx)
         {
             self.send_repair(peer, topic, RepairStep::Continue, &[]);
         }
-        if is_progress && self.repair.is_receiving_backlog(topic, &self.cx) {
+        if is_progress && self.repair.is_receiving_backlog(topic, self.cx) {
             self.cx.on_backlog();
             self.offer_to_neighbours(topic, Some(peer.id));
         }
     }
 
     /// Sends a summary to the neighbours, except for the one that is the `source` of the new data.
-    pub(super) fn offer_to_neighbours(&mut self, topic: Topic, source: Option<PeerId>) {
+    pub(crate) fn offer_to_neighbours(&mut self, topic: Topic, source: Option<PeerId>) {
         let mut neighbours = self.neighbours();
         neighbours.retain(|neighbour| Some(neighbour.id) != source);
-        if self.cx.tree && !neighbours.is_empty() && self.repair.may_serve(&mut self.cx) {
-            let summary = summarize(&self.entries(topic), self.push_pull.draw() as u32);
+        if self.cx.tree && !neighbours.is_empty() && self.repair.may_serve(self.cx) {
+            let summary = summarize(&self.entries(topic), self.rng.next_u64() as u32);
             for neighbour in &neighbours {
                 self.send_repair(neighbour, topic, RepairStep::Summary, &summary);
             }
@@ -222,8 +279,8 @@ impl Node {
     fn send_summary(&mut self, to: &Peer, topic: Topic) {
         // While batches are held back, the members differ between any two nodes.
         let is_futile = topic == Topic::Members && self.cx.spares_relays();
-        if !is_futile && self.repair.may_serve(&mut self.cx) {
-            let summary = summarize(&self.entries(topic), self.push_pull.draw() as u32);
+        if !is_futile && self.repair.may_serve(self.cx) {
+            let summary = summarize(&self.entries(topic), self.rng.next_u64() as u32);
             self.send_repair(to, topic, RepairStep::Summary, &summary);
         }
     }
@@ -240,7 +297,7 @@ impl Node {
             to.dest.addr,
             spent + body.len(),
             request.is_partial,
-            &self.cx,
+            self.cx,
         );
         self.send_repair(to, topic, RepairStep::Request { budget }, &body);
     }
@@ -253,43 +310,42 @@ impl Node {
             step,
             body,
         };
-        self.repair.on_sent(body.len(), &mut self.cx);
-        self.broadcast
-            .send(to, &Payload::Repair(message), &mut self.cx);
+        self.repair.on_sent(body.len(), self.cx);
+        self.broadcast.send(to, &Payload::Repair(message), self.cx);
     }
 
     fn neighbours(&mut self) -> Vec<Peer> {
-        sites::neighbours(&mut self.broadcast, &self.members, &self.cx)
+        sites::neighbours(self.broadcast, self.members, self.cx)
     }
 
     fn random_neighbour(&mut self) -> Option<Peer> {
         let mut neighbours = self.neighbours();
-        let index = self.push_pull.draw().checked_rem(neighbours.len() as u64)?;
+        let index = self.rng.next_u64().checked_rem(neighbours.len() as u64)?;
         Some(neighbours.swap_remove(index as usize))
     }
 
     fn random_repair_peer(&mut self) -> Option<Peer> {
         let able = |_, it: &Record| it.state() == State::Alive && it.profile.tree;
-        let key = self.push_pull.draw();
-        self.repair_peer(self.members.random(key, &self.cx, able))
+        let key = self.rng.next_u64();
+        self.repair_peer(self.members.random(key, self.cx, able))
     }
 
     /// Like [`random_repair_peer`](Self::random_repair_peer), but prefers this node's site. When a partition heals,
     /// all nodes ask at once, and the link between two sites may be slow.
     fn random_peer_in_site(&mut self) -> Option<Peer> {
-        let key = self.push_pull.draw();
+        let key = self.rng.next_u64();
         let is_near = |slot, record: &Record| {
             record.state() == State::Alive
                 && record.profile.tree
-                && !sites::is_far(slot, &self.members, &self.cx)
+                && !sites::is_far(slot, self.members, self.cx)
         };
-        let near = self.repair_peer(self.members.random(key, &self.cx, is_near));
+        let near = self.repair_peer(self.members.random(key, self.cx, is_near));
         near.or_else(|| self.random_repair_peer())
     }
 
     fn repair_peer(&self, member: Option<&Record>) -> Option<Peer> {
         let profile = &member?.profile;
         let able = self.cx.tree && profile.tree && profile.name != self.cx.name;
-        able.then(|| Peer::member(profile, &self.cx))
+        able.then(|| Peer::member(profile, self.cx))
     }
 }
