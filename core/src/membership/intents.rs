@@ -7,7 +7,7 @@ use crate::context::Cx;
 use crate::event::Cause;
 use crate::intent::Intent;
 use crate::member::{Name, Slot};
-use crate::wire::message::{LeaveIntent, Message, RawName, SerfMessage};
+use crate::wire::message::{LeaveIntent, MemberTime, Message, RawName, SerfMessage};
 
 /// The result of applying an intent.
 #[derive(Debug)]
@@ -52,6 +52,17 @@ impl Members {
             before,
             cause,
         })
+    }
+
+    /// Returns the intent in a memberlist push/pull, if it is later than the known one. That format does not
+    /// distinguish a leaving member from one that stays, so a known time is ignored.
+    pub(crate) fn later_intent(&self, member: &MemberTime<'_>) -> Option<(Slot, Intent)> {
+        let slot = self.table.find(member.name)?;
+        let intent = match member.left {
+            true => Intent::leave(member.ltime),
+            false => Intent::join(member.ltime),
+        };
+        (member.ltime > self.get(slot)?.intent.ltime()).then_some((slot, intent))
     }
 
     /// Buffers an intent about an unknown member. Returns the name if it must be rebroadcast.

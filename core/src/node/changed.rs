@@ -232,9 +232,16 @@ impl Node {
                 purpose,
                 wire,
                 target,
-            } if result.is_ok() => self.on_identified(purpose, &target, (peer, wire)),
+            } if result.is_ok() => {
+                if self.dialler().on_identified(purpose, &target, (peer, wire)) {
+                    self.advance_joins(false);
+                }
+            }
             Role::Sync { purpose, wire } | Role::Identify { purpose, wire, .. } => {
-                self.on_dial_ended(purpose, peer, Some(result.map(|()| wire)));
+                let result = Some(result.map(|()| wire));
+                if self.dialler().on_dial_ended(purpose, peer, result) {
+                    self.advance_joins(false);
+                }
             }
             Role::Direct(message) => {
                 let may_have_detour =

@@ -2,22 +2,15 @@
 //! sections 8.10 and 10.1).
 
 use alloc::borrow::Cow;
-use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Node;
-use crate::action::{CommandId, StreamFailure};
+use crate::action::CommandId;
 use crate::error::CommandError;
 use crate::journal::Input;
-use crate::member::{Name, Status};
-use crate::push_pull::identify;
-use crate::push_pull::join::JoinMode;
-use crate::push_pull::redial::{Seeds, max_exchanges};
+use crate::push_pull::redial::Seeds;
 use crate::snapshot::{EventCursors, State as Snapshot};
 use crate::time::Instant;
-use crate::transport::streams::{Purpose, Role};
-use crate::wire::Wire;
-use crate::wire::message::Ping;
 
 impl Node {
     /// Joins a cluster by a push/pull with each of `seeds`. Completes with
@@ -85,12 +78,8 @@ impl Node {
             true => Input::JoinAny { seeds, replay },
             false => Input::Join { seeds, replay },
         });
-        let id = self.take_join_id(addrs.len())?;
-        let purpose = Purpose::Join(id);
-        let wire = self.cx.unknown_peer_wire();
-        let role = Role::Sync { purpose, wire };
-        let seeds = addrs.iter().map(|addr| (*addr, role.clone())).collect();
-        self.begin_join(id, replay, any, seeds);
+        let id = self.dialler().join(addrs, replay, any)?;
+        self.advance_joins(false);
         Ok(id)
     }
 
@@ -125,7 +114,7 @@ impl Node {
     pub fn restore(&mut self, snapshot: &Snapshot) {
         self.tape
             .input(None, || Input::Restore(Cow::Borrowed(snapshot)));
-        self.restore_clocks(snapshot);
+        self.clocks().restore(snapshot);
         self.members.restore(snapshot, &self.cx);
         if self.members.table().len() > 1 || snapshot.event_clock() > 0 {
             self.events.resume(self.cx.now);
@@ -153,36 +142,9 @@ impl Node {
     /// Fails if there are no failed members, or for the same reasons as [`join`](Self::join).
     pub fn rejoin(&mut self, now: Instant) -> Result<CommandId, CommandError> {
         self.begin_input(now, || Input::Rejoin);
-        let failed = self.push_pull.rejoin_order(&self.members, &self.cx);
-        let id = self.take_join_id(failed.len())?;
-        let records = failed.iter().filter_map(|slot| self.members.get(*slot));
-        let seeds = records.map(|it| {
-            (
-                it.profile.addr,
-                identify::role(Purpose::Join(id), it, &self.cx),
-            )
-        });
-        self.begin_join(id, true, true, seeds.collect());
-        Ok(id)
-    }
-
-    fn take_join_id(&mut self, seeds: usize) -> Result<CommandId, CommandError> {
-        self.cx.check_running()?;
-        self.push_pull.joins.check(seeds)?;
-        Ok(self.cx.take_command())
-    }
-
-    fn begin_join(&mut self, id: CommandId, replay: bool, any: bool, to: Vec<(SocketAddr, Role)>) {
-        let mode = JoinMode {
-            replay,
-            any,
-            is_first: !self.events.buffer.has_joined(),
-        };
-        if mode.is_first && (!self.push_pull.has_met_member() || self.events.dialled_at.is_none()) {
-            self.events.dialled_at = Some(self.cx.now);
-        }
-        self.push_pull.joins.begin(id, mode, to);
+        let id = self.dialler().rejoin()?;
         self.advance_joins(false);
+        Ok(id)
     }
 
     pub(super) fn advance_joins(&mut self, on_timer: bool) {
@@ -201,56 +163,6 @@ impl Node {
                 self.push_pull.exchange_soon(&mut self.cx);
             }
             self.cx.done(join.id, join.outcome());
-        }
-    }
-
-    /// Handles a probe of this node. A prober lists it as a member, even if it has restarted empty.
-    pub(super) fn on_probed(&mut self, ping: &Ping<'_>, from: SocketAddr, wire: Wire) {
-        let name = ping.source_name;
-        if self.members.table().find(name).is_none() {
-            if !self.admission.as_ref().is_some_and(|it| it.refuses(name)) {
-                self.push_pull.redial.on_unknown_prober(ping, from, wire);
-            }
-        } else if !self.events.buffer.has_joined() {
-            self.push_pull.exchange_soon(&mut self.cx);
-        }
-    }
-
-    /// Starts a push/pull with a member that has answered to its name, if one is still needed.
-    pub(super) fn on_identified(
-        &mut self,
-        purpose: Purpose,
-        name: &Name,
-        (addr, wire): (SocketAddr, Wire),
-    ) {
-        let streams = &mut self.transport.streams;
-        let status = self.members.named(name.into()).map(|it| it.status());
-        let is_lost = purpose != Purpose::Reconnect || status.is_none_or(|it| it == Status::Failed);
-        let limit = max_exchanges(&self.members);
-        let is_early = purpose == Purpose::Reconnect && self.batcher.awaits_refutations(&self.cx);
-        if is_lost && !is_early && self.cx.is_running() && streams.count(purpose) < limit {
-            streams.dial(Role::Sync { purpose, wire }, addr, &mut self.cx);
-        } else {
-            self.on_dial_ended(purpose, addr, None);
-        }
-    }
-
-    /// Handles the end of a push/pull that this node started; `None` if it was not needed.
-    pub(super) fn on_dial_ended(
-        &mut self,
-        purpose: Purpose,
-        peer: SocketAddr,
-        result: Option<Result<Wire, StreamFailure>>,
-    ) {
-        match (purpose, result) {
-            (Purpose::Join(id), _) => {
-                self.push_pull.joins.on_result(id, peer, result);
-                self.advance_joins(false);
-            }
-            (Purpose::Seed, Some(result)) => {
-                self.push_pull.redial.on_seed_result(peer, result, &self.cx)
-            }
-            _ => {}
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::Record;
 use crate::membership::{IntentOutcome, Source};
 use crate::time::Instant;
-use crate::wire::message::{MemberTime, RawName};
+use crate::wire::message::RawName;
 
 impl Node {
     /// Leaves the cluster gracefully: delivers the replies in flight, broadcasts the leave, waits for it to propagate,
@@ -216,22 +216,6 @@ impl Node {
             self.take_intent(slot, intent, Cause::Departed);
         } else {
             self.cx.counters.dropped_implausible += 1;
-        }
-    }
-
-    /// Applies an intent from a memberlist push/pull. That format does not distinguish a leaving member
-    /// from one that stays, so a known time is ignored.
-    pub(super) fn on_member_time(&mut self, member: &MemberTime<'_>) {
-        let Some(slot) = self.members.table().find(member.name) else {
-            return;
-        };
-        let known = self.members.get(slot).map(|record| record.intent.ltime());
-        if known.is_some_and(|known| member.ltime > known) {
-            let intent = match member.left {
-                true => Intent::leave(member.ltime),
-                false => Intent::join(member.ltime),
-            };
-            self.on_exchanged_intent(slot, intent);
         }
     }
 

@@ -5,25 +5,20 @@ use core::net::SocketAddr;
 
 use super::Node;
 use crate::action::StreamFailure;
-use crate::batch::{Changes, SMALL_CLUSTER};
+use crate::batch::Changes;
 use crate::event::Cause;
 use crate::intent::Intent;
 use crate::limits::user_event_fits;
-use crate::membership::Source;
 use crate::membership::lookup::sync_entries;
-use crate::membership::same_endpoint;
 use crate::membership::table::record::{Record, State};
+use crate::membership::{Source, same_endpoint};
 use crate::push_pull::arrival::{Arrival, Contact};
+use crate::push_pull::entries::{Comparison, News, lists_large_cluster, plausible_count};
 use crate::push_pull::identify;
+use crate::stats::Counters;
 use crate::transport::streams::Purpose;
 use crate::wire::message::{Accusation, StateEntry, Sync, SyncEntry, SyncState, Topic};
 use crate::wire::{Wire, memberlist, native};
-
-/// The minimum size of a push/pull entry in either wire format, in bytes.
-const SHORTEST_ENTRY: usize = 16;
-
-/// The number of accusations above which a peer may be from the other side of a partition.
-const MANY_ACCUSED: usize = 32;
 
 /// A member that the peer lists as suspect or dead.
 #[derive(Debug)]
@@ -62,10 +57,7 @@ impl Node {
             .push_pull
             .arrival(contact, &self.members, &self.events, streams);
         if arrival.newcomer {
-            // Bounds the peer's member count by the size of its message.
-            let most =
-                (sync.entries.len() / SHORTEST_ENTRY).min(self.cx.params.max_members as usize);
-            self.members.reserve((sync.count as usize).min(most));
+            self.members.reserve(plausible_count(sync, &self.cx));
         }
         if dialled
             && !sync.join
@@ -75,7 +67,7 @@ impl Node {
         }
         // A large cluster already knows its own members.
         let enters_large_cluster =
-            !self.uses_batches() && self.lists_large_cluster(sync, peer, wire);
+            !self.uses_batches() && lists_large_cluster(sync, peer, wire, &self.cx);
         let source = match enters_large_cluster {
             true => Source::Cluster,
             false => Source::Local,
@@ -83,7 +75,7 @@ impl Node {
         let incarnation = self.own_record().incarnation;
         let compatible = match wire {
             Wire::Native => {
-                let count = |node: &mut Self, _| node.cx.counters.dropped_malformed += 1;
+                let count = |counters: &mut Counters, _| counters.dropped_malformed += 1;
                 let skip = |entries: &mut native::SyncEntries<'_>, known: &Record| {
                     entries.skip_known(&known.profile.announced, known.intent, known.incarnation)
                 };
@@ -92,7 +84,7 @@ impl Node {
             Wire::Memberlist => {
                 let origin = self.cx.origin(peer);
                 let entries = memberlist::SyncEntries::new(sync, origin);
-                let count = |node: &mut Self, error| node.cx.counters.count_refused(error);
+                let count = |counters: &mut Counters, error| counters.count_refused(error);
                 self.merge_entries(entries, source, |_, _| false, count)
             }
         };
@@ -160,18 +152,6 @@ impl Node {
         Ok(())
     }
 
-    /// Returns `true` if the peer had a large cluster before it learned of this node.
-    fn lists_large_cluster(&self, sync: &Sync<'_>, peer: SocketAddr, wire: Wire) -> bool {
-        if sync.count as usize <= SMALL_CLUSTER {
-            return false;
-        }
-        let is_live =
-            |it: &SyncEntry<'_>| matches!(it.state, SyncState::Alive | SyncState::Suspect);
-        let entries = sync_entries(sync, peer, wire, &self.cx);
-        let mut others = entries.filter(|it| is_live(it) && it.alive.name != self.cx.name);
-        others.nth(SMALL_CLUSTER).is_some()
-    }
-
     /// Merges the valid entries and counts the others. `skip` passes over an entry that equals the
     /// local record, if that is cheap to tell. Returns `false` if none of the peer's members has a
     /// compatible version.
@@ -180,55 +160,22 @@ impl Node {
         mut entries: I,
         source: Source,
         skip: impl Fn(&mut I, &Record) -> bool,
-        count: impl Fn(&mut Self, E),
+        count: impl Fn(&mut Counters, E),
     ) -> bool {
         let own_name = self.cx.name.clone();
         let mut accusations = Vec::new();
-        let mut has_returned = false;
+        let mut comparison = Comparison::default();
         // New members are rebroadcast: when many join at once, most nodes learn of them this way.
-        let mut near = 0;
-        let mut has_incompatible = false;
-        let mut has_compatible = false;
-        loop {
-            while near != self.cx.me
-                && let Some(record) = self.members.table().get(near)
-                && record.state() != State::Dead
-                && skip(&mut entries, record)
-            {
-                near += 1;
-                has_compatible = true;
-            }
-            let Some(entry) = entries.next() else {
-                break;
-            };
-            let entry = match entry {
-                Ok(entry) => entry,
-                Err(error) => {
-                    count(self, error);
-                    continue;
-                }
-            };
+        while let Some(news) =
+            comparison.next_news(&mut entries, &skip, &count, &mut self.members, &mut self.cx)
+        {
+            let News {
+                entry,
+                slot: known,
+                state,
+                incarnation,
+            } = news;
             let alive = entry.alive;
-            let known = self.members.table().find_near(near, alive.name);
-            let record = known.and_then(|slot| self.members.table().get(slot));
-            let state = record.map(Record::state);
-            let incarnation = record.map(|it| it.incarnation);
-            match known.is_some() || self.members.understands(&alive, &self.cx) {
-                true => has_compatible = true,
-                false => has_incompatible = true,
-            }
-            if let Some(slot) = known {
-                near = slot + 1;
-                if incarnation == Some(0) && entry.state != SyncState::Alive {
-                    self.members.recall(slot, &alive, &mut self.cx);
-                }
-                let dead = state == Some(State::Dead);
-                has_returned |= dead && entry.state == SyncState::Alive;
-                if self.members.is_stale(slot, &entry, &self.cx) {
-                    self.members.dispute_tags(slot, &alive, &mut self.cx);
-                    continue;
-                }
-            }
             let accusation = |from| Accusation {
                 incarnation: alive.incarnation,
                 name: alive.name,
@@ -266,16 +213,15 @@ impl Node {
                 self.on_exchanged_intent(slot, entry.intent);
             }
         }
-        self.settle(&accusations, has_returned, source);
-        has_compatible || !has_incompatible
+        self.settle(&accusations, &comparison, source);
+        comparison.is_compatible()
     }
 
-    /// Applies the peer's accusations of members that are alive here. `has_returned` is true if the
-    /// peer also lists a member as alive that is dead here.
-    fn settle(&mut self, accusations: &[Accused<'_>], has_returned: bool, source: Source) {
+    /// Applies the peer's accusations of members that are alive here.
+    fn settle(&mut self, accusations: &[Accused<'_>], comparison: &Comparison, source: Source) {
         let uses_batches = self.uses_batches();
         // After a partition each side lists the other as dead. Those members only have to refute.
-        let is_partition = uses_batches && has_returned && accusations.len() > MANY_ACCUSED;
+        let is_partition = uses_batches && comparison.shows_partition(accusations.len());
         for accused in accusations {
             let Accusation {
                 name, incarnation, ..
@@ -346,7 +292,7 @@ impl Node {
             }
             match entry {
                 Ok(StateEntry::Clocks(clocks)) => {
-                    self.merge_clocks(&clocks, arrival);
+                    self.clocks().merge(&clocks, arrival);
                 }
                 Ok(StateEntry::Event(_)) if tree_peer => {}
                 Ok(StateEntry::Event(event))
@@ -357,7 +303,11 @@ impl Node {
                 Ok(StateEntry::Event(event)) => {
                     self.events.on_gossiped_event(&event, &mut self.cx);
                 }
-                Ok(StateEntry::Member(member)) => self.on_member_time(&member),
+                Ok(StateEntry::Member(member)) => {
+                    if let Some((slot, intent)) = self.members.later_intent(&member) {
+                        self.on_exchanged_intent(slot, intent);
+                    }
+                }
                 Err(_) => self.cx.counters.dropped_malformed += 1,
             }
         }

@@ -23,7 +23,6 @@
 
 mod aliases;
 mod changed;
-mod clocks;
 mod commands;
 mod detours;
 mod direct;
@@ -79,6 +78,8 @@ use crate::membership::table::record::{Record, State};
 use crate::paths::Paths;
 use crate::probe::Detector;
 use crate::push_pull::PushPull;
+use crate::push_pull::clocks::LamportClocks;
+use crate::push_pull::dial::Dialler;
 use crate::push_pull::redial::Redial;
 use crate::queries::{Queries, QueryHandler};
 use crate::repair::{Repair, RepairHandler};
@@ -176,6 +177,30 @@ impl Node {
             state: &mut self.queries,
             members: &self.members,
             envelope: &mut self.transport.envelope,
+            cx: &mut self.cx,
+        }
+    }
+
+    /// Lends the push/pulls the parts that they use to dial.
+    #[inline(always)]
+    fn dialler(&mut self) -> Dialler<'_> {
+        Dialler {
+            push_pull: &mut self.push_pull,
+            members: &self.members,
+            admission: self.admission.as_deref(),
+            batcher: &self.batcher,
+            events: &mut self.events,
+            streams: &mut self.transport.streams,
+            cx: &mut self.cx,
+        }
+    }
+
+    /// Lends the three Lamport clocks.
+    fn clocks(&mut self) -> LamportClocks<'_> {
+        LamportClocks {
+            member_clock: &mut self.member_clock,
+            events: &mut self.events,
+            queries: &mut self.queries,
             cx: &mut self.cx,
         }
     }

@@ -394,7 +394,7 @@ impl Node {
         buf: &mut Vec<u8>,
     ) -> Action {
         let start = buf.len();
-        let clocks = self.clock_times();
+        let clocks = self.clocks().times();
         let checksums = self.repair_handler().checksums();
         let Self {
             cx,

@@ -280,7 +280,7 @@ impl Node {
             }
         }
         if may_be_unknown {
-            self.on_probed(ping, from, wire);
+            self.dialler().on_probed(ping, from, wire);
         }
         if let Some(theirs) = digest {
             let checksum = self.repair_handler().members_checksum();
@@ -487,7 +487,7 @@ impl Node {
             }
             (Role::Inbound, Ok(StreamMessage::Ping(ping))) if ping.target == self.cx.name => {
                 if ping.seq != IDENTIFY_SEQ {
-                    self.on_probed(&ping, peer, wire);
+                    self.dialler().on_probed(&ping, peer, wire);
                 }
                 let members = &self.members;
                 let cx = &mut self.cx;

@@ -2,13 +2,18 @@
 //!
 //! This file schedules the periodic ones.
 //!
+//! - `dial`: beginning joins, and following a dial to its end
 //! - `join`: joins in flight
 //! - `redial`: lost seeds and failed members
 //! - `identify`: whether a dialled node is still the lost member
 //! - `arrival`: whether a push/pull is the first, and which events it skips
+//! - `entries`, `clocks`: comparing a peer's members with the table, and following its clocks
 //! - `write`: encoding this node's state
 
 pub(crate) mod arrival;
+pub(crate) mod clocks;
+pub(crate) mod dial;
+pub(crate) mod entries;
 pub(crate) mod identify;
 pub(crate) mod join;
 pub(crate) mod redial;
@@ -171,7 +176,7 @@ impl PushPull {
     }
 
     /// Returns the failed members in the order in which a rejoin dials them.
-    pub(crate) fn rejoin_order(&mut self, members: &Members, cx: &Cx) -> Vec<Slot> {
+    fn rejoin_order(&mut self, members: &Members, cx: &Cx) -> Vec<Slot> {
         let order = Order::new(self.rng.next_u64(), members.table().slots());
         let is_failed = |slot: &_| {
             let record = members.get(*slot);

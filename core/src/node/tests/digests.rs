@@ -120,7 +120,7 @@ fn probes_spread_the_query_clock() {
         skips_before: None,
         newcomer: false,
     };
-    cluster.nodes[3].merge_clocks(&ahead, arrival);
+    cluster.nodes[3].clocks().merge(&ahead, arrival);
     cluster.run(5 * SECOND);
     let (params, now) = (QueryParams::default(), cluster.now);
     let sent = cluster.nodes[0].query("load", b"", &params, now);

@@ -1,13 +1,23 @@
 //! Synchronises the three Lamport clocks with a peer or a snapshot (wire-protocol reference, section 7.4).
 
-use super::Node;
+use super::arrival::Arrival;
 use crate::clock::{LamportClock, LamportTime};
-use crate::push_pull::arrival::Arrival;
+use crate::context::Cx;
+use crate::events::Events;
+use crate::queries::Queries;
 use crate::snapshot::State as Snapshot;
 use crate::wire::message::Clocks;
 
-impl Node {
-    pub(super) fn clock_times(&self) -> Clocks {
+/// The parts that own the clocks of members, events and queries.
+pub(crate) struct LamportClocks<'a> {
+    pub(crate) member_clock: &'a mut LamportClock,
+    pub(crate) events: &'a mut Events,
+    pub(crate) queries: &'a mut Queries,
+    pub(crate) cx: &'a mut Cx,
+}
+
+impl LamportClocks<'_> {
+    pub(crate) fn times(&self) -> Clocks {
         let member = &self.member_clock;
         let event = &self.events.clock;
         let query = &self.queries.clock;
@@ -19,12 +29,12 @@ impl Node {
     }
 
     /// Advances the clocks to those of a peer.
-    pub(super) fn merge_clocks(&mut self, peer: &Clocks, arrival: Arrival) {
+    pub(crate) fn merge(&mut self, peer: &Clocks, arrival: Arrival) {
         // Earlier queries have been answered, and could only be replayed.
         if arrival.enters {
             self.queries.buffer.raise_minimum(peer.query);
         }
-        let member = &mut self.member_clock;
+        let member = &mut *self.member_clock;
         let event = &mut self.events.clock;
         let query = &mut self.queries.clock;
         for (own, peer) in [(member, peer.member), (query, peer.query)] {
@@ -43,9 +53,9 @@ impl Node {
     }
 
     /// Continues the clocks of an earlier run.
-    pub(super) fn restore_clocks(&mut self, snapshot: &Snapshot) {
+    pub(crate) fn restore(&mut self, snapshot: &Snapshot) {
         let restored = [
-            restore_clock(&mut self.member_clock, snapshot.clock()),
+            restore_clock(self.member_clock, snapshot.clock()),
             restore_clock(&mut self.events.clock, snapshot.event_clock()),
             restore_clock(&mut self.queries.clock, snapshot.query_clock()),
         ];
