@@ -4,8 +4,6 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use zeroize::Zeroizing;
-
 use super::Node;
 use crate::action::Action;
 use crate::context::Phase;
@@ -13,19 +11,16 @@ use crate::context::dest::Dest;
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::direct::FRAME_OVERHEAD;
 use crate::event::Event;
-use crate::gossip::accusation;
 use crate::legacy::push_pull::{write_memberlist_state, write_memberlist_sync};
 use crate::legacy::write_versions;
-use crate::limits::RESPONSE_PACKET;
-use crate::packet::{Fill, Packer, Routing};
+use crate::packet::{Packer, Routing};
 use crate::push_pull::write::{can_repair_with, list_budget, write_state, write_sync};
 use crate::queries::respond::relayed;
 use crate::time::Instant;
+use crate::wire::Wire;
 use crate::wire::message::{
-    Ack, Checksums, IndirectPing, Message, Nack, Payload, Ping, RawName, Relay, SerfMessage,
-    StreamMessage,
+    Ack, Checksums, Message, Nack, Payload, Ping, SerfMessage, StreamMessage,
 };
-use crate::wire::{Wire, memberlist, native};
 
 impl Node {
     /// Returns the next action, and appends its data to `buf`. The buffer is never cleared, so it
@@ -131,9 +126,6 @@ impl Node {
 
     /// Returns `None` if there is nothing to send.
     fn render(&mut self, output: Output, buf: &mut Vec<u8>) -> Option<Action> {
-        let name = self.cx.name.clone();
-        let source = self.cx.addr;
-        let source_name = RawName::from(&name);
         match output {
             Output::IndirectPing {
                 seq,
@@ -142,21 +134,7 @@ impl Node {
                 nack,
                 dial,
             } => {
-                let (target, target_addr) = *target;
-                let target = (&target).into();
-                let ping = IndirectPing {
-                    seq,
-                    target,
-                    target_addr,
-                    nack,
-                    source,
-                    source_name,
-                };
-                let message = match dial {
-                    true => Message::IndirectDial(ping),
-                    false => Message::IndirectPing(ping),
-                };
-                sent(self.pack(|it| it.packet(helper, buf, message)))
+                sent(self.pack(|it| it.write_indirect_ping(seq, &target, helper, nack, dial, buf)))
             }
             Output::Nack { seq, to } => {
                 sent(self.pack(|it| it.packet(to, buf, Message::Nack(Nack { seq }))))
@@ -192,66 +170,25 @@ impl Node {
                 to,
                 accused,
                 counts,
-            } => {
-                let fill = if counts { Fill::Sent } else { Fill::Uncounted };
-                let by = accused.and_then(|slot| self.gossip.accuser_of(slot));
-                let by = by.and_then(|by| self.members.name_of(by).cloned());
-                let by = by.as_ref().unwrap_or(&name);
-                let accused = accused.and_then(|slot| self.members.table().get(slot).cloned());
-                let accusation = accused.as_ref().and_then(|it| accusation(it, || by));
-                sent(self.pack(|it| it.filled_packet(to, buf, None, accusation, &[], fill)))
-            }
+            } => sent(self.pack(|it| it.write_gossip(to, accused, counts, buf))),
             Output::Question { to, query } => {
-                let message = Message::Serf(query.message());
-                let sealed = query.is_about_keys();
-                // Other queries have also been sent over links, which find their own paths.
-                let watched = sealed.then(|| self.members.slot_at(to)).flatten();
-                sent(self.pack(|packer| {
-                    packer
-                        .watching(watched)
-                        .lone_packet(to, buf, message, sealed)
-                }))
+                sent(self.pack(|it| it.write_question(to, &query, buf)))
             }
             Output::Response {
                 link: Some(peer),
                 response,
                 ..
             } => {
-                let payload = Payload::Response(response.message(source_name));
+                let name = self.cx.name.clone();
+                let payload = Payload::Response(response.message((&name).into()));
                 self.broadcast.send(&peer, &payload, &mut self.cx);
                 None
             }
             Output::Response { to, response, .. } => {
-                let sealed = response.sealed;
-                let response = response.message(source_name);
-                let message = Message::Serf(SerfMessage::QueryResponse(response));
-                let watched = self.members.slot_at(to);
-                sent(self.pack(|packer| {
-                    packer
-                        .watching(watched)
-                        .lone_packet(to, buf, message, sealed)
-                }))
+                sent(self.pack(|it| it.write_response(to, &response, buf)))
             }
             Output::Relay { via, relayed } => {
-                let (reply_to, response) = *relayed;
-                let sealed = response.sealed;
-                let response = SerfMessage::QueryResponse(response.message(source_name));
-                let mut encoded = Zeroizing::new(Vec::with_capacity(RESPONSE_PACKET));
-                match via.wire {
-                    Wire::Native => {
-                        native::append_message(&mut encoded, &Message::Serf(response));
-                    }
-                    Wire::Memberlist => {
-                        memberlist::append_serf_message(&mut encoded, &response);
-                    }
-                }
-                let relay = Relay {
-                    dest: reply_to.addr,
-                    dest_name: reply_to.name.as_ref().map_or("".into(), RawName::from),
-                    message: &encoded,
-                };
-                let message = Message::Serf(SerfMessage::Relay(relay));
-                sent(self.pack(|it| it.lone_packet(via, buf, message, sealed)))
+                sent(self.pack(|it| it.write_relay(via, &relayed.0, &relayed.1, buf)))
             }
             Output::Forward {
                 to,

@@ -1,4 +1,8 @@
 //! Encodes datagrams and piggybacks gossip on them.
+//!
+//! - `outputs`: indirect pings, gossip packets, and the datagrams of queries
+
+mod outputs;
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
