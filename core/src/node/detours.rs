@@ -9,32 +9,6 @@ use crate::member::Slot;
 use crate::paths::{Arrival, Received};
 
 impl Node {
-    /// Handles [`Timer::Link`](crate::context::timers::Timer::Link), and looks for paths to silent peers.
-    pub(super) fn expire_links(&mut self) {
-        let Self {
-            cx,
-            members,
-            paths,
-            broadcast,
-            ..
-        } = self;
-        for silent in broadcast.on_timer(members, cx) {
-            if paths.is_partitioned() && paths.is_relayed(silent.addr) {
-                cx.on_relay_timeout(silent.addr, members.table().live());
-                // If the relay has stopped instead, probes find another.
-                if cx.spares_relays() {
-                    continue;
-                }
-            }
-            if silent.timeouts >= paths.timeouts_before_search(silent.addr, cx)
-                && paths.has_room_to_search(silent.addr, cx)
-                && let Some(slot) = broadcast.slot_of(silent.id, silent.position, members)
-            {
-                paths.on_link_timeout(slot, members, cx);
-            }
-        }
-    }
-
     #[inline(never)]
     pub(super) fn on_path_message(&mut self, bytes: &[u8]) {
         match self.paths.on_message(bytes, &self.members, &mut self.cx) {

@@ -275,6 +275,20 @@ impl Node {
         }
     }
 
+    /// Retransmits on the links, and looks for paths to silent peers.
+    fn expire_links(&mut self) {
+        let Self { cx, members, .. } = self;
+        for silent in self.broadcast.on_timer(members, cx) {
+            if self
+                .paths
+                .on_missed_ack(silent.addr, silent.timeouts, members, cx)
+                && let Some(slot) = self.broadcast.slot_of(silent.id, silent.position, members)
+            {
+                self.paths.on_link_timeout(slot, members, cx);
+            }
+        }
+    }
+
     /// Gives up old gaps, delivers the events behind them, and asks a peer for the other gaps.
     fn repair_gaps(&mut self) {
         let timeout = self.repair_handler().give_up_gaps();

@@ -128,6 +128,24 @@ impl Paths {
         }
     }
 
+    /// Handles a timeout of the link to `peer`, which has had this many in a row. Returns `true` if it calls for a search.
+    pub(crate) fn on_missed_ack(
+        &self,
+        peer: SocketAddr,
+        timeouts: u8,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> bool {
+        if self.is_partitioned() && self.is_relayed(peer) {
+            cx.on_relay_timeout(peer, members.table().live());
+            // If the relay has stopped instead, probes find another.
+            if cx.spares_relays() {
+                return false;
+            }
+        }
+        timeouts >= self.timeouts_before_search(peer, cx) && self.has_room_to_search(peer, cx)
+    }
+
     /// Returns the direct challenges that precede a search for a peer.
     ///
     /// At the edge of a zone, wrong guesses raise false alarms although the network is fast. They must not delay
