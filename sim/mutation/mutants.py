@@ -27,9 +27,9 @@ TREE = OUT / "tree"
 
 FEATURES = "broadcast clock context coordinates direct events gossip kv legacy membership probe push_pull queries repair"
 PROTOCOL = [f"{folder}/**" for folder in f"{FEATURES} batch keyring leave node packet snapshot spread transport".split()]
-# What only the agent calls, parsers of operator input, journals and the invariants themselves.
+# What only the agent calls, parsers of operator input, journals, and what only the simulator calls.
 NOT_PROTOCOL = ["coalesce.rs", "lossy.rs", "pattern.rs"]
-NOT_PROTOCOL += [f"core/src/node/{name}.rs" for name in ("aliases", "invariants", "replay")]
+NOT_PROTOCOL += [f"core/src/node/{name}.rs" for name in ("journal", "simulation")]
 
 SEEDS_PER_RUN = 10
 MEMORY_LIMIT = 8 << 30

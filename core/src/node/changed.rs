@@ -2,14 +2,10 @@
 
 use super::Node;
 use crate::action::StreamFailure;
-use crate::context::outbox::Output;
 use crate::event::{Cause, Event, MemberEventKind};
-use crate::member::{Slot, Status};
+use crate::member::{Name, Slot, Status};
 use crate::membership::table::record::State;
-use crate::membership::{Change, Novelty, Source};
-use crate::transport::exchange::Closed;
-use crate::transport::streams::{REFUSAL_SEQ, Role};
-use crate::wire::message::{Alive, Message};
+use crate::membership::{Change, Source};
 
 impl Node {
     /// Passes a change on to peers, and reports it to the application.
@@ -67,7 +63,13 @@ impl Node {
     }
 
     /// Handles an accepted announcement.
-    fn on_announced(&mut self, slot: Slot, before: Option<State>, updated: bool, cause: Cause) {
+    pub(super) fn on_announced(
+        &mut self,
+        slot: Slot,
+        before: Option<State>,
+        updated: bool,
+        cause: Cause,
+    ) {
         let came = before.is_none_or(|before| !before.is_live());
         self.cx.counters.announcements += 1;
         self.push_pull.on_announcement();
@@ -189,6 +191,20 @@ impl Node {
         self.members.forget(slots, accusers, &mut self.cx);
     }
 
+    /// Removes a departed member. A leaving one is removed after its departure.
+    pub(super) fn prune(&mut self, name: &Name) {
+        let Some(slot) = self.members.prune(name, &mut self.cx) else {
+            return;
+        };
+        let intent = self.members.get(slot).map(|record| record.intent);
+        let by = self.cx.name.clone();
+        self.forget(&[slot], &Cause::ForceLeft { by });
+        // Otherwise another copy of the intent would be rebroadcast.
+        if let Some(intent) = intent {
+            let _ = self.members.keep_intent(name.into(), intent, &self.cx);
+        }
+    }
+
     /// Cancels the probe in flight and its stream.
     pub(super) fn abandon_probe(&mut self) {
         self.close_probe_stream();
@@ -199,82 +215,6 @@ impl Node {
     pub(super) fn close_probe_stream(&mut self) {
         if let Some(stream) = self.detector.take_stream() {
             self.transport.streams.abandon(stream, &mut self.cx);
-        }
-    }
-
-    /// Applies a tag update from the tree. It is passed on only if it also changes the member's state.
-    pub(super) fn on_tags(&mut self, alive: &Alive<'_>) {
-        let known = self.members.table().find(alive.name);
-        let slot = match self.members.classify(known, alive, &self.cx) {
-            Novelty::Member(slot) => slot,
-            Novelty::Newcomer => return self.on_newcomer(alive, Source::Cluster),
-            Novelty::Stale => return,
-        };
-        match self.members.on_alive(slot, alive, &mut self.cx) {
-            Change::Alive {
-                before: Some(State::Alive),
-                updated,
-                cause,
-                ..
-            } => self.on_announced(slot, Some(State::Alive), updated, cause),
-            change => self.changed(change, Source::Cluster),
-        }
-        self.spreader().forward_to_legacy(&Message::Alive(*alive));
-    }
-
-    /// Reports the end of a stream to the part that opened it.
-    pub(super) fn on_stream_closed(&mut self, closed: Option<Closed>) {
-        let Some(Closed { role, peer, result }) = closed else {
-            return;
-        };
-        match role {
-            Role::Identify {
-                purpose,
-                wire,
-                target,
-            } if result.is_ok() => {
-                if self.dialler().on_identified(purpose, &target, (peer, wire)) {
-                    self.advance_joins(false);
-                }
-            }
-            Role::Sync { purpose, wire } | Role::Identify { purpose, wire, .. } => {
-                let result = Some(result.map(|()| wire));
-                if self.dialler().on_dial_ended(purpose, peer, result) {
-                    self.advance_joins(false);
-                }
-            }
-            Role::Direct(message) => {
-                let may_have_detour =
-                    self.paths.has_detours() && result.is_err_and(StreamFailure::is_rejection);
-                if !may_have_detour || !self.direct.retry_on_link(message, &mut self.cx) {
-                    self.direct.on_result(message, result, &mut self.cx);
-                }
-                self.direct.open_streams(&mut self.transport, &mut self.cx);
-            }
-            Role::Ping { seq, target, .. } => {
-                self.detector.on_stream_ping_done(seq, result.is_ok());
-                if result.is_ok()
-                    && let Some(slot) = self.members.table().find((&target).into())
-                {
-                    self.paths
-                        .on_indirect_answer(slot, &self.members, &mut self.cx);
-                }
-                if result == Err(StreamFailure::Refused) {
-                    let Self { cx, members, .. } = self;
-                    members.on_refusal(&target, cx);
-                    if seq == REFUSAL_SEQ {
-                        members.on_late_refusal(&target, cx);
-                    }
-                    self.detector.request_indirect_dials(seq, members, cx);
-                }
-            }
-            Role::IndirectDial { seq, requester } => {
-                if result == Err(StreamFailure::Refused) {
-                    let to = requester;
-                    self.cx.push(Output::Refused { seq, to });
-                }
-            }
-            Role::Inbound | Role::Spare | Role::State => {}
         }
     }
 }

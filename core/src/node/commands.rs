@@ -1,5 +1,4 @@
-//! The commands of the application. Each records its input, calls one part and broadcasts what the
-//! part returns. Joining and leaving are in [`lifecycle`](super::lifecycle).
+//! The commands that change what a node holds: its tags, its members, key-value state and encryption keys.
 
 use alloc::borrow::{Cow, ToOwned};
 use alloc::collections::BTreeMap;
@@ -13,6 +12,7 @@ use crate::clock::LamportTime;
 use crate::error::CommandError;
 use crate::event::{Cause, Exclusion, MemberEventKind};
 use crate::gossip::Subject;
+use crate::intent::Intent;
 use crate::journal::{Input, KeyMark};
 use crate::keyring::Keyring;
 use crate::keyring::report::KeyOperation;
@@ -21,11 +21,8 @@ use crate::member::{Name, Profile, release};
 use crate::membership::admission::Waiting;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::State;
-use crate::queries::responder::RespondError;
-use crate::query::{NoAnswer, QueryParams};
 use crate::tags::{self, Tags};
 use crate::time::Instant;
-use crate::wire::query::QueryKey;
 
 impl Node {
     /// Replaces this node's tags and broadcasts the change. Completes with
@@ -76,129 +73,58 @@ impl Node {
         Ok(id)
     }
 
-    pub(super) fn broadcast_deadline(&self) -> Instant {
-        self.cx.now + self.cx.params.broadcast_timeout
-    }
-
-    /// Broadcasts an event to all members, including this node, and returns its Lamport time. See
-    /// [`UserEvent`](crate::UserEvent) for the delivery guarantees.
+    /// Marks a member as left throughout the cluster, which stops reconnection attempts. With
+    /// `prune`, the member is also removed. Completes with [`Outcome::Spread`](crate::Outcome::Spread).
     ///
-    /// With `coalesce`, receivers may deliver only the latest of a burst of events with this name.
+    /// A live member refutes this and stays. An unknown name is not an error.
     ///
     /// # Errors
-    /// Fails if the node is leaving or the event exceeds `user_event_size_limit`. Returns
-    /// [`CommandError::Overloaded`] if the broadcast queues are full; wait while
-    /// [`is_congested`](Self::is_congested) to avoid this.
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use serf_core::*;
-    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
-    /// if !node.is_congested() {
-    ///     node.user_event("deploy", b"v1.4.2", false, now)?;
-    /// }
-    /// # Ok(()) }
-    /// ```
-    pub fn user_event(
+    /// Fails if the node is leaving, the name is invalid, or 256 commands are already waiting for
+    /// their broadcast.
+    pub fn force_leave(
         &mut self,
         name: &str,
-        payload: &[u8],
-        coalesce: bool,
+        prune: bool,
         now: Instant,
-    ) -> Result<LamportTime, CommandError> {
-        self.begin_input(now, || Input::UserEvent {
-            name,
-            payload,
-            coalesce,
-        });
+    ) -> Result<CommandId, CommandError> {
+        self.begin_input(now, || Input::ForceLeave { name, prune });
         self.cx.check_running()?;
-        self.broadcast.check_capacity(&self.cx)?;
-        let event = self.events.new_event(name, payload, coalesce, &self.cx)?;
-        self.spreader().spread_own_event(event);
-        Ok(event.ltime)
+        self.gossip.check_awaited()?;
+        let name = self.announce_removal(name, prune)?;
+        let id = self.cx.take_command();
+        self.await_sent(id, Subject::Intent(name), self.broadcast_deadline());
+        Ok(id)
     }
 
-    /// Sends a query to all members that match its filters, including this node.
-    ///
-    /// Each member's ack and response arrive at most once, as
-    /// [`Action::Answer`](crate::Action::Answer). [`Action::QueryEnded`](crate::Action::QueryEnded)
-    /// follows when every target has responded or [declined](Self::decline), or at the timeout.
-    /// [`Answer::Silent`](crate::Answer::Silent) first lists the targets that did not answer.
-    ///
-    /// # Errors
-    /// Fails if:
-    ///
-    /// - the node is leaving, or uses a Serf protocol below 4;
-    /// - the query exceeds `query_size_limit` or does not fit in a packet;
-    /// - a filter is invalid, or there are more than 16;
-    /// - 1,024 queries are already in progress;
-    /// - the broadcast queues are full ([`CommandError::Overloaded`]).
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # use serf_core::*;
-    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
-    /// let mut params = QueryParams::default();
-    /// params.filter_tags.insert("role".into(), "^web$".into());
-    /// let key = node.query("load", b"", &params, now)?;
-    /// # Ok(()) }
-    /// ```
-    pub fn query(
-        &mut self,
-        name: &str,
-        payload: &[u8],
-        params: &QueryParams,
-        now: Instant,
-    ) -> Result<QueryKey, CommandError> {
-        self.begin_input(now, || Input::Query {
-            name,
-            payload,
-            params: Cow::Borrowed(params),
-        });
-        self.broadcast.check_capacity(&self.cx)?;
-        let (key, to_gossip) = self.query_handler().query(name, payload, params)?;
-        self.spreader().spread_own_query(to_gossip);
-        Ok(key)
+    /// Broadcasts a leave intent for a member. If that is this node, it refutes the intent.
+    fn announce_removal(&mut self, name: &str, prune: bool) -> Result<Name, CommandError> {
+        let name = Name::new(name).map_err(CommandError::InvalidName)?;
+        let slot = self.members.table().find((&name).into());
+        let known = slot.and_then(|slot| self.members.get(slot));
+        if let Some(left) = known.filter(|it| prune && it.intent.is_leave()) {
+            // HashiCorp's agent adds one to the time of a leave that it finds in our push/pull, and
+            // would ignore a prune with that time.
+            let _ = self.member_clock.witness(left.intent.ltime().after(1));
+        }
+        let intent = Intent::leave(self.member_clock.tick());
+        match slot {
+            Some(slot) => {
+                let by = self.cx.name.clone();
+                self.take_intent(slot, intent, Cause::ForceLeft { by });
+            }
+            None => drop(self.members.keep_intent((&name).into(), intent, &self.cx)),
+        }
+        if name != self.cx.name {
+            self.spreader().gossip_intent(name.clone(), intent, prune);
+            if prune {
+                self.prune(&name);
+            }
+        }
+        Ok(name)
     }
 
-    /// Stops collecting answers to a query; [`Action::QueryEnded`](crate::Action::QueryEnded)
-    /// follows. Does nothing if the query has already ended.
-    pub fn end_query(&mut self, query: QueryKey, now: Instant) {
-        self.begin_input(now, || Input::EndQuery(query));
-        self.query_handler().end_query(query);
-    }
-
-    /// Responds to a query received as [`Event::Query`](crate::Event::Query).
-    ///
-    /// # Errors
-    /// Fails if the query was already answered or has expired. Also fails if the response exceeds
-    /// `query_response_size_limit` or, unless that limit was raised, a packet; a smaller response
-    /// can then still be sent.
-    pub fn respond(
-        &mut self,
-        query: QueryKey,
-        payload: &[u8],
-        now: Instant,
-    ) -> Result<(), RespondError> {
-        self.begin_input(now, || Input::Respond { query, payload });
-        self.query_handler().respond(query, payload)
-    }
-
-    /// Declines a query, so that its sender need not wait for the timeout. HashiCorp's agents and
-    /// the first release ignore this.
-    ///
-    /// # Errors
-    /// Fails if the query was already answered or has expired.
-    pub fn decline(
-        &mut self,
-        query: QueryKey,
-        why: NoAnswer,
-        now: Instant,
-    ) -> Result<(), RespondError> {
-        self.begin_input(now, || Input::Decline { query, why });
-        self.query_handler().decline(query, why)
+    fn broadcast_deadline(&self) -> Instant {
+        self.cx.now + self.cx.params.broadcast_timeout
     }
 
     /// Sets a key in this node's state, and returns the version of the change.

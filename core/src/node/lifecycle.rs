@@ -1,8 +1,8 @@
-//! Stopping, and the intents that announce joins and leaves (wire-protocol reference, sections 8.2
-//! and 8.9).
-//!
-//! A member that falls silent after a leave intent has left; otherwise it has failed. Intents are
-//! ordered by the member clock.
+//! Joining a cluster, finding it again after a restart, leaving it and stopping (wire-protocol reference, sections
+//! 8.9, 8.10 and 10.1).
+
+use alloc::borrow::Cow;
+use core::net::SocketAddr;
 
 use super::Node;
 use crate::action::{CommandId, Outcome, StreamFailure};
@@ -10,17 +10,175 @@ use crate::context::Phase;
 use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};
 use crate::gossip::{Sent, Subject};
-use crate::intent::{Intent, QueuedIntent};
+use crate::intent::Intent;
 use crate::journal::Input;
 use crate::leave::Leave;
-use crate::member::{Name, Slot, Status};
 use crate::membership::suspicion::accuser::Accuser;
-use crate::membership::table::record::Record;
-use crate::membership::{IntentOutcome, Source};
+use crate::push_pull::redial::Seeds;
+use crate::snapshot::{EventCursors, State as Snapshot};
 use crate::time::Instant;
-use crate::wire::message::RawName;
 
 impl Node {
+    /// Joins a cluster by a push/pull with each of `seeds`. Completes with
+    /// [`Outcome::Join`](crate::Outcome::Join), and has succeeded if at least one seed was contacted.
+    ///
+    /// A node that has never been in a cluster skips the user events that were sent before it joined.
+    ///
+    /// The node remembers the last 16 addresses of successful joins, and redials a failed member at
+    /// one of them even after it has been reaped. See also [`set_seeds`](Self::set_seeds).
+    ///
+    /// # Errors
+    /// Fails if the node is leaving, `seeds` is empty or has more than 1,024 addresses, or 256
+    /// joins are already in progress.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// let command = node.join(&["10.0.0.2:7946".parse()?], now)?;
+    /// // `poll_action` later returns `Action::Done` with this id.
+    /// # Ok(()) }
+    /// ```
+    pub fn join(&mut self, seeds: &[SocketAddr], now: Instant) -> Result<CommandId, CommandError> {
+        self.join_seeds(seeds, false, false, now)
+    }
+
+    /// Joins like [`join`](Self::join), and also delivers the cluster's recent user events.
+    ///
+    /// # Errors
+    /// Fails for the same reasons as `join`.
+    pub fn join_replaying(
+        &mut self,
+        seeds: &[SocketAddr],
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        self.join_seeds(seeds, true, false, now)
+    }
+
+    /// Joins like [`join`](Self::join), but completes within a gossip interval of the first answer
+    /// from another node. With `replay`, it delivers the cluster's recent user events.
+    ///
+    /// The addresses are not remembered: pass them to [`set_seeds`](Self::set_seeds), too.
+    ///
+    /// # Errors
+    /// Fails for the same reasons as `join`.
+    pub fn join_any(
+        &mut self,
+        seeds: &[SocketAddr],
+        replay: bool,
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        self.join_seeds(seeds, replay, true, now)
+    }
+
+    fn join_seeds(
+        &mut self,
+        addrs: &[SocketAddr],
+        replay: bool,
+        any: bool,
+        now: Instant,
+    ) -> Result<CommandId, CommandError> {
+        let seeds = Cow::Borrowed(addrs);
+        self.begin_input(now, || match any {
+            true => Input::JoinAny { seeds, replay },
+            false => Input::Join { seeds, replay },
+        });
+        let id = self.dialler().join(addrs, replay, any)?;
+        self.advance_joins(false);
+        Ok(id)
+    }
+
+    /// Replaces the configured seeds. While no live member is known at a seed, the node redials it
+    /// and merges with whichever node answers, even if a member at that address has left.
+    ///
+    /// In a cluster of up to eight nodes, a seed is dialled six times per
+    /// [`reconnect_interval`](crate::Config::reconnect_interval). Larger clusters share that work.
+    pub fn set_seeds(&mut self, seeds: Seeds) {
+        self.tape.input(None, || Input::SetSeeds(seeds.clone()));
+        self.push_pull.redial.seeds = seeds;
+    }
+
+    /// Answers [`Event::ResolveSeeds`](crate::Event::ResolveSeeds) with the current addresses of a
+    /// seed name. The node dials up to 64 of them at which it knows no live member.
+    pub fn dial_seeds(&mut self, addrs: &[SocketAddr], now: Instant) {
+        self.begin_input(now, || Input::DialSeeds(Cow::Borrowed(addrs)));
+        if self.cx.is_running() {
+            let streams = &mut self.transport.streams;
+            self.push_pull
+                .redial
+                .dial_seeds(addrs, &self.members, streams, &mut self.cx);
+        }
+    }
+
+    /// Restores a snapshot of an earlier run. Call this once, before any input, and then call
+    /// [`rejoin`](Self::rejoin).
+    ///
+    /// The Lamport clocks resume from the snapshot, so that only later events and queries are
+    /// delivered. Members in the snapshot count as failed, and are redialled, until they are known to
+    /// be alive.
+    pub fn restore(&mut self, snapshot: &Snapshot) {
+        self.tape
+            .input(None, || Input::Restore(Cow::Borrowed(snapshot)));
+        self.clocks().restore(snapshot);
+        self.members.restore(snapshot, &self.cx);
+        if self.members.table().len() > 1 || snapshot.event_clock() > 0 {
+            self.events.resume(self.cx.now);
+        }
+    }
+
+    /// Resumes each sender's events exactly where the previous run stopped, also if it left the
+    /// cluster.
+    ///
+    /// Call it directly after [`restore`](Self::restore). Cursors that are older than the snapshot's
+    /// event clock are ignored.
+    pub fn restore_event_cursors(&mut self, cursors: &EventCursors) {
+        self.tape
+            .input(None, || Input::RestoreEventCursors(Cow::Borrowed(cursors)));
+        self.events.restore(cursors, self.cx.now);
+    }
+
+    /// Dials up to 1,024 failed members until a push/pull succeeds, and delivers missed events. Those
+    /// that the snapshot lists as alive come first. Completes with
+    /// [`Outcome::Join`](crate::Outcome::Join).
+    ///
+    /// A node of another name or cluster at a member's address counts as a failure, and is not merged.
+    ///
+    /// # Errors
+    /// Fails if there are no failed members, or for the same reasons as [`join`](Self::join).
+    pub fn rejoin(&mut self, now: Instant) -> Result<CommandId, CommandError> {
+        self.begin_input(now, || Input::Rejoin);
+        let id = self.dialler().rejoin()?;
+        self.advance_joins(false);
+        Ok(id)
+    }
+
+    pub(super) fn advance_joins(&mut self, on_timer: bool) {
+        let members = &self.members;
+        let streams = &mut self.transport.streams;
+        for join in self
+            .push_pull
+            .joins
+            .advance(on_timer, members, streams, &mut self.cx)
+        {
+            if join.succeeded() && self.cx.is_running() {
+                if !join.mode.any {
+                    self.push_pull.redial.remember(join.tried(), &self.members);
+                }
+                self.announce_join();
+                self.push_pull.exchange_soon(&mut self.cx);
+            }
+            self.cx.done(join.id, join.outcome());
+        }
+    }
+
+    /// Broadcasts this node's join intent.
+    pub(super) fn announce_join(&mut self) {
+        let intent = Intent::join(self.member_clock.tick());
+        self.members.set_own_intent(intent, &mut self.cx);
+        self.spreader().spread_join(intent);
+    }
+
     /// Leaves the cluster gracefully: delivers the replies in flight, broadcasts the leave, waits for it to propagate,
     /// and stops. Completes with [`Outcome::Spread`], which is `complete` only if a member has acknowledged the
     /// departure, or all peers are leaving or gone. The node stops even if the broadcast times out.
@@ -58,6 +216,14 @@ impl Node {
         Ok(id)
     }
 
+    /// Broadcasts this node's leave intent.
+    fn announce_leave(&mut self) {
+        let intent = Intent::leave(self.member_clock.tick());
+        self.members.set_own_intent(intent, &mut self.cx);
+        let own = self.cx.name.clone();
+        self.spreader().gossip_intent(own, intent, false);
+    }
+
     /// Handles [`Timer::Depart`](crate::context::timers::Timer::Depart), and gossips the departure once it is due.
     pub(super) fn advance_departure(&mut self) {
         self.direct.is_departing = true;
@@ -90,29 +256,6 @@ impl Node {
         {
             self.gossip.time_out(leave.id, &mut self.cx);
         }
-    }
-
-    /// Marks a member as left throughout the cluster, which stops reconnection attempts. With
-    /// `prune`, the member is also removed. Completes with [`Outcome::Spread`].
-    ///
-    /// A live member refutes this and stays. An unknown name is not an error.
-    ///
-    /// # Errors
-    /// Fails if the node is leaving, the name is invalid, or 256 commands are already waiting for
-    /// their broadcast.
-    pub fn force_leave(
-        &mut self,
-        name: &str,
-        prune: bool,
-        now: Instant,
-    ) -> Result<CommandId, CommandError> {
-        self.begin_input(now, || Input::ForceLeave { name, prune });
-        self.cx.check_running()?;
-        self.gossip.check_awaited()?;
-        let name = self.announce_removal(name, prune)?;
-        let id = self.cx.take_command();
-        self.await_sent(id, Subject::Intent(name), self.broadcast_deadline());
-        Ok(id)
     }
 
     /// Completes the command once its message has been gossiped, or at once without peers.
@@ -165,135 +308,6 @@ impl Node {
             .fail_if(None, |_| true, StreamFailure::Reset, &mut self.cx);
         if let Some(leave) = self.leave.take() {
             leave.end(&self.members, &mut self.cx);
-        }
-    }
-
-    /// Handles an intent from gossip.
-    pub(super) fn on_intent(&mut self, name: RawName<'_>, intent: Intent, prune: bool) {
-        let slot = self.members.table().find(name);
-        self.on_intent_in(slot, name, intent, prune, Source::Local);
-    }
-
-    /// Handles an intent whose member has been looked up: it is in `slot`, or unknown.
-    pub(super) fn on_intent_in(
-        &mut self,
-        slot: Option<Slot>,
-        name: RawName<'_>,
-        intent: Intent,
-        prune: bool,
-        source: Source,
-    ) {
-        if !self.member_clock.witness(intent.ltime()) {
-            self.cx.counters.dropped_implausible += 1;
-            return;
-        }
-        let changed = match slot {
-            None => self.members.keep_intent(name, intent, &self.cx),
-            Some(slot) => {
-                let changed = self.take_intent(slot, intent, Cause::Departed);
-                // The sender of a prune may have missed the leave, so its time can be the earlier one.
-                let prunes = prune && slot != self.cx.me;
-                let is_new = |it: &&Record| changed || prunes && it.status() == Status::Left;
-                let record = self.members.get(slot).filter(is_new);
-                record.map(|record| record.profile.name.clone())
-            }
-        };
-        let Some(name) = changed else { return };
-        let queued = QueuedIntent {
-            name: name.clone(),
-            intent,
-            prune,
-        };
-        self.spreader().spread_intent(slot, queued, source);
-        if prune && intent.is_leave() {
-            self.prune(&name);
-        }
-    }
-
-    /// Applies an intent from a push/pull. It is not rebroadcast, because other nodes get it the same way.
-    pub(super) fn on_exchanged_intent(&mut self, slot: Slot, intent: Intent) {
-        if self.member_clock.witness(intent.ltime()) {
-            self.take_intent(slot, intent, Cause::Departed);
-        } else {
-            self.cx.counters.dropped_implausible += 1;
-        }
-    }
-
-    /// Applies an intent about a known member. Returns true if it is new and should be rebroadcast.
-    fn take_intent(&mut self, slot: Slot, intent: Intent, cause: Cause) -> bool {
-        match self.members.on_intent(slot, intent, cause, &mut self.cx) {
-            IntentOutcome::Old => false,
-            IntentOutcome::Changed(change) => {
-                self.changed(change, Source::Local);
-                true
-            }
-            IntentOutcome::Superseded(later) => {
-                let own = self.cx.name.clone();
-                self.spreader().gossip_intent(own, later, false);
-                false
-            }
-            IntentOutcome::Wrong => {
-                self.cx.counters.refutations += 1;
-                self.push_pull.on_refutation();
-                self.announce_join();
-                false
-            }
-        }
-    }
-
-    /// Broadcasts this node's join intent.
-    pub(super) fn announce_join(&mut self) {
-        let intent = Intent::join(self.member_clock.tick());
-        self.members.set_own_intent(intent, &mut self.cx);
-        self.spreader().spread_join(intent);
-    }
-
-    /// Broadcasts this node's leave intent.
-    pub(super) fn announce_leave(&mut self) {
-        let intent = Intent::leave(self.member_clock.tick());
-        self.members.set_own_intent(intent, &mut self.cx);
-        let own = self.cx.name.clone();
-        self.spreader().gossip_intent(own, intent, false);
-    }
-
-    /// Broadcasts a leave intent for a member. If that is this node, it refutes the intent.
-    fn announce_removal(&mut self, name: &str, prune: bool) -> Result<Name, CommandError> {
-        let name = Name::new(name).map_err(CommandError::InvalidName)?;
-        let slot = self.members.table().find((&name).into());
-        let known = slot.and_then(|slot| self.members.get(slot));
-        if let Some(left) = known.filter(|it| prune && it.intent.is_leave()) {
-            // HashiCorp's agent adds one to the time of a leave that it finds in our push/pull, and
-            // would ignore a prune with that time.
-            let _ = self.member_clock.witness(left.intent.ltime().after(1));
-        }
-        let intent = Intent::leave(self.member_clock.tick());
-        match slot {
-            Some(slot) => {
-                let by = self.cx.name.clone();
-                self.take_intent(slot, intent, Cause::ForceLeft { by });
-            }
-            None => drop(self.members.keep_intent((&name).into(), intent, &self.cx)),
-        }
-        if name != self.cx.name {
-            self.spreader().gossip_intent(name.clone(), intent, prune);
-            if prune {
-                self.prune(&name);
-            }
-        }
-        Ok(name)
-    }
-
-    /// Removes a departed member. A leaving one is removed after its departure.
-    pub(super) fn prune(&mut self, name: &Name) {
-        let Some(slot) = self.members.prune(name, &mut self.cx) else {
-            return;
-        };
-        let intent = self.members.get(slot).map(|record| record.intent);
-        let by = self.cx.name.clone();
-        self.forget(&[slot], &Cause::ForceLeft { by });
-        // Otherwise another copy of the intent would be rebroadcast.
-        if let Some(intent) = intent {
-            let _ = self.members.keep_intent(name.into(), intent, &self.cx);
         }
     }
 }

@@ -1,36 +1,26 @@
-//! Input: passes each message, from a datagram or a stream, to the part that handles it.
+//! Input from datagrams, direct or on a detour: passes each message to the part that handles it.
 
-use alloc::boxed::Box;
 use core::mem;
 use core::net::SocketAddr;
 
 use super::Node;
-use crate::action::{StreamFailure, StreamId, StreamInput};
+use crate::context::Phase;
 use crate::context::dest::{Dest, given_or};
-use crate::context::outbox::{Output, StreamContent, StreamWrite};
+use crate::context::outbox::Output;
 use crate::context::query::QueuedQuery;
-use crate::context::{Cx, Phase};
 use crate::intent::Intent;
 use crate::journal::Input;
-use crate::legacy::push_pull::listed_events;
-use crate::legacy::{Legacy, answer_versions};
+use crate::legacy::Legacy;
+use crate::member::Slot;
 use crate::membership::{Source, same_endpoint};
+use crate::paths::{Arrival, Received};
 use crate::probe::{Acked, round_trips};
-use crate::push_pull::identify;
-use crate::push_pull::write::is_brief;
-use crate::secret;
 use crate::time::Instant;
 use crate::transport::envelope::KEY_OFFER_SEQ;
-use crate::transport::exchange::{self, Closed, Progress};
-use crate::transport::kept::KEPT;
-use crate::transport::streams::{IDENTIFY_SEQ, Purpose, Role};
-use crate::wire::Wire;
-use crate::wire::memberlist::{self, Unpacker};
-use crate::wire::message::{
-    Ack, Direct, DirectKind, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage,
-    StateDelta, StreamMessage,
-};
+use crate::transport::streams::Purpose;
+use crate::wire::message::{Ack, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage};
 use crate::wire::native::{self, MessageError, read_message, read_packet};
+use crate::wire::{Wire, memberlist};
 
 impl Node {
     /// Processes a datagram received from `from`. Invalid input is dropped and recorded in
@@ -60,7 +50,7 @@ impl Node {
 
     /// Decrypts a datagram whose label has been removed, and dispatches its messages.
     #[inline(always)]
-    pub(super) fn receive(&mut self, from: SocketAddr, bytes: &[u8]) {
+    fn receive(&mut self, from: SocketAddr, bytes: &[u8]) {
         if self.bans.blocks_datagram(from, &self.members, &mut self.cx) {
             return;
         }
@@ -131,6 +121,48 @@ impl Node {
         }
         unpacker.wipe();
         self.transport.unpacker = unpacker;
+    }
+
+    #[inline(never)]
+    fn on_path_message(&mut self, bytes: &[u8]) {
+        match self.paths.on_message(bytes, &self.members, &mut self.cx) {
+            None => {}
+            Some(Received::Path(peer)) => self.on_new_path(peer),
+            Some(Received::Datagram(from, arrival, datagram)) => {
+                self.receive_detoured(from, arrival, datagram)
+            }
+            Some(Received::Fragment(from, arrival, fragment)) => {
+                if let Some(datagram) = self.broadcast.reassemble(&fragment, &self.cx) {
+                    self.receive_detoured(from, arrival, &datagram);
+                }
+            }
+        }
+    }
+
+    /// Sends again what a peer has not answered.
+    fn on_new_path(&mut self, peer: Slot) {
+        if let Some(record) = self.members.get(peer) {
+            self.broadcast.resend(record.profile.id, &mut self.cx);
+            self.detector.on_reached(peer);
+            self.detector
+                .ping_again(peer, &record.profile, &mut self.cx);
+        }
+    }
+
+    /// Reads a datagram as if it had come from `from` directly, so the label, bans and keys apply as always.
+    #[inline(never)]
+    pub(super) fn receive_detoured(&mut self, from: SocketAddr, arrival: Arrival, datagram: &[u8]) {
+        let Some(unlabelled) = self.transport.envelope.unlabel(datagram) else {
+            self.cx.counters.dropped_other_cluster += 1;
+            return;
+        };
+        // The enclosing packet may have further messages.
+        let outer_arrival = mem::replace(&mut self.paths.arrival, arrival);
+        let is_outer_exposed = self.transport.envelope.is_exposed();
+        self.transport.envelope.expose(false);
+        self.receive(from, unlabelled);
+        self.transport.envelope.expose(is_outer_exposed);
+        self.paths.arrival = outer_arrival;
     }
 
     /// Returns true, and counts it, if the packet is meant for an earlier owner of this address. The
@@ -392,205 +424,5 @@ impl Node {
             }
         }
         self.detector.adjust_health(-1, &mut self.cx);
-    }
-
-    /// Registers an inbound connection. Use the returned id for its inputs until
-    /// [`Action::CloseStream`](crate::Action::CloseStream).
-    ///
-    /// At the connection limit, a stream that has sent no request for one second is evicted.
-    /// Returns `None` if the connection is rejected; the caller must then close it.
-    pub fn accept_stream(&mut self, from: SocketAddr, now: Instant) -> Option<StreamId> {
-        self.begin_input(now, || Input::Accept { from });
-        if self.cx.phase == Phase::Stopped {
-            return None;
-        }
-        if self.transport.streams.is_full(&self.cx) {
-            match self.transport.streams.silent(&self.cx) {
-                Some(silent) => self.time_out_stream(silent),
-                None => {
-                    self.cx.counters.refused_streams += 1;
-                    return None;
-                }
-            }
-        }
-        Some(self.transport.streams.accept(from, &mut self.cx))
-    }
-
-    /// Processes a stream input. Inputs for closed streams are ignored. Never fires a timer.
-    pub fn handle_stream(&mut self, id: StreamId, input: StreamInput<'_>, now: Instant) {
-        self.begin_input(now, || Input::stream(id, input));
-        if self.transport.is_tunnel(id) {
-            return self.on_tunnel_input(id, input);
-        }
-        self.transport.resume_if_kept(id, input, &mut self.cx);
-        let closed = match self.transport.on_stream_input(id, input, &mut self.cx) {
-            Progress::Pending => return,
-            Progress::Closed(closed) => Some(closed),
-            Progress::Message(bytes) => self.on_stream_message(id, bytes, false),
-            Progress::Frame {
-                mut bytes,
-                len,
-                dialled,
-            } => {
-                let closed = self.on_frame(id, &mut bytes[..len], dialled);
-                if self.keyring().is_some() {
-                    secret::truncate(&mut bytes, 0);
-                }
-                closed
-            }
-        };
-        self.on_stream_closed(closed);
-    }
-
-    fn on_frame(&mut self, id: StreamId, frame: &mut [u8], dialled: bool) -> Option<Closed> {
-        let envelope = &mut self.transport.envelope;
-        match envelope.unwrap_frame(frame, dialled, &mut self.cx) {
-            Ok((message, exposed)) => {
-                let closed = self.on_stream_message(id, message, exposed);
-                self.transport.envelope.expose(false);
-                closed
-            }
-            // The refusal is encrypted: failing to decrypt it shows the peer that the keys differ.
-            Err(fault) => self.transport.refuse_stream(id, fault, true, &mut self.cx),
-        }
-    }
-
-    /// `exposed` is true if the message arrived in plaintext although this node has keys.
-    fn on_stream_message(&mut self, id: StreamId, bytes: &[u8], exposed: bool) -> Option<Closed> {
-        let stream = self.transport.streams.get(id)?;
-        let role = stream.role.clone();
-        let peer = stream.peer;
-        let mut unpacker = Unpacker::new();
-        let (wire, message) = exchange::decode(bytes, peer, &mut unpacker, &mut self.cx);
-        if exposed && !matches!(message, Ok(StreamMessage::Refusal(_))) {
-            // HashiCorp Serf reports the cause itself if it cannot decrypt the reply.
-            let sealed = wire == Wire::Memberlist;
-            let fault = StreamFailure::Undecryptable;
-            let cx = &mut self.cx;
-            return self.transport.refuse_stream(id, fault, sealed, cx);
-        }
-        let to = StreamWrite {
-            id,
-            wire,
-            key: self.transport.envelope.key_in_hand,
-            dialled: false,
-        };
-        let reply = |content, cx: &mut Cx| cx.push(Output::Write(to, content));
-        let ended = match (&role, message) {
-            (_, Err(fault)) => Err(fault),
-            (_, Ok(message))
-                if self
-                    .bans
-                    .blocks_stream(&message, peer, wire, &self.members, &self.cx) =>
-            {
-                Err(StreamFailure::NotAdmitted)
-            }
-            (Role::Inbound, Ok(StreamMessage::Ping(ping))) if ping.target == self.cx.name => {
-                if ping.seq != IDENTIFY_SEQ {
-                    self.dialler().on_probed(&ping, peer, wire);
-                }
-                let members = &self.members;
-                let cx = &mut self.cx;
-                let references = identify::references(&ping, members, &mut self.push_pull.rng, cx);
-                reply(StreamContent::Ack(ping.seq, references), cx);
-                Ok(())
-            }
-            (Role::Inbound, Ok(StreamMessage::Tunnel(ping))) if ping.target == self.cx.name => {
-                let member = self.members.named(ping.source_name);
-                match member.filter(|member| member.profile.addr == ping.source) {
-                    Some(member) => {
-                        self.transport
-                            .accept_tunnel(id, &member.profile, &mut self.cx);
-                        return None;
-                    }
-                    None => Err(StreamFailure::Declined),
-                }
-            }
-            (Role::Inbound, Ok(StreamMessage::Serf(message))) => {
-                self.on_serf_message(wire, &message);
-                Ok(())
-            }
-            (Role::Inbound, Ok(StreamMessage::Direct(message))) => {
-                return self.on_streamed_message(to, &message, DirectKind::Message);
-            }
-            (Role::Inbound, Ok(StreamMessage::Call(message, kind))) => {
-                return self.on_streamed_message(to, &message, kind);
-            }
-            (Role::Direct(message), Ok(StreamMessage::Ack(ack))) if ack.seq == *message as u32 => {
-                if ack.payload == KEPT {
-                    return self.transport.keep_stream(id, &mut self.cx);
-                }
-                Ok(())
-            }
-            (Role::Inbound, Ok(StreamMessage::Sync(sync))) => {
-                self.merge(&sync, peer, wire, false).map(|()| {
-                    self.cx.counters.syncs_answered += 1;
-                    let unknown = match &self.admission {
-                        Some(admission) => {
-                            admission.unknown_names(&sync, peer, wire, &self.members, &self.cx)
-                        }
-                        None => Box::default(),
-                    };
-                    let join = sync.join;
-                    let brief = is_brief(&sync, wire, &self.cx);
-                    reply(
-                        StreamContent::Sync {
-                            join,
-                            brief,
-                            unknown,
-                            known_events: listed_events(&sync, wire, &self.cx),
-                        },
-                        &mut self.cx,
-                    );
-                })
-            }
-            (Role::Sync { purpose, .. }, Ok(StreamMessage::Sync(sync))) => {
-                self.merge_reply(*purpose, &sync, peer, wire)
-            }
-            (Role::Identify { target, .. }, Ok(StreamMessage::Ack(ack))) => {
-                match identify::is_foreign(ack.payload, target, &self.members, &self.cx) {
-                    true if !self.push_pull.redial.remembers(peer) => {
-                        Err(StreamFailure::OtherCluster)
-                    }
-                    _ => Ok(()),
-                }
-            }
-            (Role::Ping { seq, .. }, Ok(StreamMessage::Ack(ack))) if ack.seq == *seq => Ok(()),
-            (Role::Inbound, Ok(StreamMessage::StateVersions(versions))) => {
-                let list = answer_versions(versions, &self.states, &self.members, &self.cx).into();
-                reply(StreamContent::States(list), &mut self.cx);
-                Ok(())
-            }
-            (Role::State, Ok(StreamMessage::State(states))) => {
-                for delta in native::Items::<StateDelta<'_>>::new(states).flatten() {
-                    self.spreader().on_state(&delta, true);
-                }
-                Ok(())
-            }
-            (_, Ok(StreamMessage::Refusal(reason))) if role != Role::Inbound => {
-                return self.transport.on_refusal(id, peer, reason, &mut self.cx);
-            }
-            (_, Ok(_)) => Err(StreamFailure::Protocol),
-        };
-        let cx = &mut self.cx;
-        match ended {
-            Ok(()) => self.transport.close_stream(id, Ok(()), cx),
-            Err(fault) => {
-                // HashiCorp Serf would report a plaintext refusal as an encryption error.
-                let sealed = fault == StreamFailure::NotAdmitted && wire == Wire::Memberlist;
-                self.transport.refuse_stream_in(wire, id, fault, sealed, cx)
-            }
-        }
-    }
-
-    fn on_streamed_message(
-        &mut self,
-        stream: StreamWrite,
-        message: &Direct<'_>,
-        kind: DirectKind,
-    ) -> Option<Closed> {
-        let Self { cx, members, .. } = self;
-        self.direct
-            .on_streamed_message(stream, message, kind, members, &mut self.transport, cx)
     }
 }

@@ -4,7 +4,6 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
-use crate::action::{StreamFailure, StreamId};
 use crate::context::Phase;
 use crate::context::timers::Timer;
 use crate::event::Cause;
@@ -302,18 +301,5 @@ impl Node {
         if name_lost {
             self.stop();
         }
-    }
-
-    fn expire_streams(&mut self) {
-        while let Some(late) = self.transport.streams.late(&self.cx) {
-            self.time_out_stream(late);
-        }
-    }
-
-    pub(super) fn time_out_stream(&mut self, id: StreamId) {
-        let closed = self
-            .transport
-            .fail_stream(id, StreamFailure::TimedOut, &mut self.cx);
-        self.on_stream_closed(closed);
     }
 }

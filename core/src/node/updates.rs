@@ -1,4 +1,7 @@
-//! Membership updates: applies those that arrive, and passes on those that are new.
+//! Applies the membership updates that arrive, alone or in a batch.
+//!
+//! A member that falls silent after a leave intent has left; otherwise it has failed. Intents are ordered by the member
+//! clock (wire-protocol reference, sections 8.2 and 8.9).
 
 use alloc::borrow::ToOwned;
 use alloc::vec::Vec;
@@ -7,11 +10,14 @@ use core::net::SocketAddr;
 use super::Node;
 use crate::batch::codec::Update;
 use crate::batch::read::{Reading, refutes};
-use crate::member::Slot;
+use crate::event::Cause;
+use crate::intent::{Intent, QueuedIntent};
+use crate::member::{Slot, Status};
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::suspicion::verdicts::Verdict;
-use crate::membership::{Change, Novelty, Source};
-use crate::wire::message::{Accusation, Alive, Batch, RawName};
+use crate::membership::table::record::{Record, State};
+use crate::membership::{Change, IntentOutcome, Novelty, Source};
+use crate::wire::message::{Accusation, Alive, Batch, Message, RawName};
 
 impl Node {
     #[inline(always)]
@@ -33,7 +39,7 @@ impl Node {
     }
 
     #[inline(never)]
-    pub(super) fn on_newcomer(&mut self, alive: &Alive<'_>, source: Source) {
+    fn on_newcomer(&mut self, alive: &Alive<'_>, source: Source) {
         let Some(name) = self.members.admissible(alive, &mut self.cx) else {
             return;
         };
@@ -46,6 +52,26 @@ impl Node {
             let change = self.members.add(&name, alive, &mut self.cx);
             self.changed(change, source);
         }
+    }
+
+    /// Applies a tag update from the tree. It is passed on only if it also changes the member's state.
+    pub(super) fn on_tags(&mut self, alive: &Alive<'_>) {
+        let known = self.members.table().find(alive.name);
+        let slot = match self.members.classify(known, alive, &self.cx) {
+            Novelty::Member(slot) => slot,
+            Novelty::Newcomer => return self.on_newcomer(alive, Source::Cluster),
+            Novelty::Stale => return,
+        };
+        match self.members.on_alive(slot, alive, &mut self.cx) {
+            Change::Alive {
+                before: Some(State::Alive),
+                updated,
+                cause,
+                ..
+            } => self.on_announced(slot, Some(State::Alive), updated, cause),
+            change => self.changed(change, Source::Cluster),
+        }
+        self.spreader().forward_to_legacy(&Message::Alive(*alive));
     }
 
     pub(super) fn on_suspect(&mut self, suspect: &Accusation<'_>, source: Source) {
@@ -62,6 +88,79 @@ impl Node {
             self.push_pull.on_declared_dead(&mut self.cx);
         }
         self.changed(change, source);
+    }
+
+    /// Handles an intent from gossip.
+    pub(super) fn on_intent(&mut self, name: RawName<'_>, intent: Intent, prune: bool) {
+        let slot = self.members.table().find(name);
+        self.on_intent_in(slot, name, intent, prune, Source::Local);
+    }
+
+    /// Handles an intent whose member has been looked up: it is in `slot`, or unknown.
+    fn on_intent_in(
+        &mut self,
+        slot: Option<Slot>,
+        name: RawName<'_>,
+        intent: Intent,
+        prune: bool,
+        source: Source,
+    ) {
+        if !self.member_clock.witness(intent.ltime()) {
+            self.cx.counters.dropped_implausible += 1;
+            return;
+        }
+        let changed = match slot {
+            None => self.members.keep_intent(name, intent, &self.cx),
+            Some(slot) => {
+                let changed = self.take_intent(slot, intent, Cause::Departed);
+                // The sender of a prune may have missed the leave, so its time can be the earlier one.
+                let prunes = prune && slot != self.cx.me;
+                let is_new = |it: &&Record| changed || prunes && it.status() == Status::Left;
+                let record = self.members.get(slot).filter(is_new);
+                record.map(|record| record.profile.name.clone())
+            }
+        };
+        let Some(name) = changed else { return };
+        let queued = QueuedIntent {
+            name: name.clone(),
+            intent,
+            prune,
+        };
+        self.spreader().spread_intent(slot, queued, source);
+        if prune && intent.is_leave() {
+            self.prune(&name);
+        }
+    }
+
+    /// Applies an intent from a push/pull. It is not rebroadcast, because other nodes get it the same way.
+    pub(super) fn on_exchanged_intent(&mut self, slot: Slot, intent: Intent) {
+        if self.member_clock.witness(intent.ltime()) {
+            self.take_intent(slot, intent, Cause::Departed);
+        } else {
+            self.cx.counters.dropped_implausible += 1;
+        }
+    }
+
+    /// Applies an intent about a known member. Returns true if it is new and should be rebroadcast.
+    pub(super) fn take_intent(&mut self, slot: Slot, intent: Intent, cause: Cause) -> bool {
+        match self.members.on_intent(slot, intent, cause, &mut self.cx) {
+            IntentOutcome::Old => false,
+            IntentOutcome::Changed(change) => {
+                self.changed(change, Source::Local);
+                true
+            }
+            IntentOutcome::Superseded(later) => {
+                let own = self.cx.name.clone();
+                self.spreader().gossip_intent(own, later, false);
+                false
+            }
+            IntentOutcome::Wrong => {
+                self.cx.counters.refutations += 1;
+                self.push_pull.on_refutation();
+                self.announce_join();
+                false
+            }
+        }
     }
 
     /// Applies a report or a batch, which the peer at `from` has sent or forwarded.

@@ -1,17 +1,143 @@
-//! The commands for messages, requests and replies to one member.
+//! The commands that send something of the application: events, queries and their responses, and direct messages.
 
+use alloc::borrow::Cow;
 use core::time::Duration;
 
 use super::Node;
 use crate::action::{CommandId, StreamFailure};
+use crate::clock::LamportTime;
 use crate::context::Phase;
 use crate::error::CommandError;
 use crate::event::{MessageIntake, Request};
 use crate::journal::Input;
+use crate::queries::responder::RespondError;
+use crate::query::{NoAnswer, QueryParams};
 use crate::time::Instant;
 use crate::wire::message::DirectKind;
+use crate::wire::query::QueryKey;
 
 impl Node {
+    /// Broadcasts an event to all members, including this node, and returns its Lamport time. See
+    /// [`UserEvent`](crate::UserEvent) for the delivery guarantees.
+    ///
+    /// With `coalesce`, receivers may deliver only the latest of a burst of events with this name.
+    ///
+    /// # Errors
+    /// Fails if the node is leaving or the event exceeds `user_event_size_limit`. Returns
+    /// [`CommandError::Overloaded`] if the broadcast queues are full; wait while
+    /// [`is_congested`](Self::is_congested) to avoid this.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// if !node.is_congested() {
+    ///     node.user_event("deploy", b"v1.4.2", false, now)?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn user_event(
+        &mut self,
+        name: &str,
+        payload: &[u8],
+        coalesce: bool,
+        now: Instant,
+    ) -> Result<LamportTime, CommandError> {
+        self.begin_input(now, || Input::UserEvent {
+            name,
+            payload,
+            coalesce,
+        });
+        self.cx.check_running()?;
+        self.broadcast.check_capacity(&self.cx)?;
+        let event = self.events.new_event(name, payload, coalesce, &self.cx)?;
+        self.spreader().spread_own_event(event);
+        Ok(event.ltime)
+    }
+
+    /// Sends a query to all members that match its filters, including this node.
+    ///
+    /// Each member's ack and response arrive at most once, as
+    /// [`Action::Answer`](crate::Action::Answer). [`Action::QueryEnded`](crate::Action::QueryEnded)
+    /// follows when every target has responded or [declined](Self::decline), or at the timeout.
+    /// [`Answer::Silent`](crate::Answer::Silent) first lists the targets that did not answer.
+    ///
+    /// # Errors
+    /// Fails if:
+    ///
+    /// - the node is leaving, or uses a Serf protocol below 4;
+    /// - the query exceeds `query_size_limit` or does not fit in a packet;
+    /// - a filter is invalid, or there are more than 16;
+    /// - 1,024 queries are already in progress;
+    /// - the broadcast queues are full ([`CommandError::Overloaded`]).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use serf_core::*;
+    /// # fn example(node: &mut Node, now: Instant) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut params = QueryParams::default();
+    /// params.filter_tags.insert("role".into(), "^web$".into());
+    /// let key = node.query("load", b"", &params, now)?;
+    /// # Ok(()) }
+    /// ```
+    pub fn query(
+        &mut self,
+        name: &str,
+        payload: &[u8],
+        params: &QueryParams,
+        now: Instant,
+    ) -> Result<QueryKey, CommandError> {
+        self.begin_input(now, || Input::Query {
+            name,
+            payload,
+            params: Cow::Borrowed(params),
+        });
+        self.broadcast.check_capacity(&self.cx)?;
+        let (key, to_gossip) = self.query_handler().query(name, payload, params)?;
+        self.spreader().spread_own_query(to_gossip);
+        Ok(key)
+    }
+
+    /// Stops collecting answers to a query; [`Action::QueryEnded`](crate::Action::QueryEnded)
+    /// follows. Does nothing if the query has already ended.
+    pub fn end_query(&mut self, query: QueryKey, now: Instant) {
+        self.begin_input(now, || Input::EndQuery(query));
+        self.query_handler().end_query(query);
+    }
+
+    /// Responds to a query received as [`Event::Query`](crate::Event::Query).
+    ///
+    /// # Errors
+    /// Fails if the query was already answered or has expired. Also fails if the response exceeds
+    /// `query_response_size_limit` or, unless that limit was raised, a packet; a smaller response
+    /// can then still be sent.
+    pub fn respond(
+        &mut self,
+        query: QueryKey,
+        payload: &[u8],
+        now: Instant,
+    ) -> Result<(), RespondError> {
+        self.begin_input(now, || Input::Respond { query, payload });
+        self.query_handler().respond(query, payload)
+    }
+
+    /// Declines a query, so that its sender need not wait for the timeout. HashiCorp's agents and
+    /// the first release ignore this.
+    ///
+    /// # Errors
+    /// Fails if the query was already answered or has expired.
+    pub fn decline(
+        &mut self,
+        query: QueryKey,
+        why: NoAnswer,
+        now: Instant,
+    ) -> Result<(), RespondError> {
+        self.begin_input(now, || Input::Decline { query, why });
+        self.query_handler().decline(query, why)
+    }
+
     /// Sends a direct message to one member, which delivers it once as
     /// [`Event::Message`](crate::Event::Message), even if it is retransmitted. Messages may be reordered.
     /// Completes with [`Outcome::Sent`](crate::Outcome::Sent), at the latest when the member fails or leaves.

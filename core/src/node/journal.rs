@@ -1,20 +1,143 @@
-//! Applies journals and snapshots to a node.
+//! Records a node in a journal or a snapshot, and replays journals.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
+use postcard::ser_flavors::Flavor;
 use zeroize::Zeroizing;
 
 use super::Node;
 use crate::action::{StreamId, StreamInput};
 use crate::config::{Identity, Params};
-use crate::journal::{Checkpoint, CheckpointError, Input, KeyMark, MissingKey, Start, StartError};
+use crate::error::CommandError;
+use crate::journal::{
+    Checkpoint, CheckpointError, Input, KeyMark, MissingKey, Start, StartError, Tape,
+};
 use crate::keyring::report::KeyOperation;
 use crate::keyring::{Key, Keyring};
 use crate::member::Name;
 use crate::snapshot::{EventCursors, Record, Recorder};
 use crate::time::Instant;
 use crate::wire::label::Label;
-use crate::wire::seal::Sealer;
+use crate::wire::msgpack::Sink;
+use crate::wire::seal::{PACKET_OVERHEAD, Sealer};
+
+impl Node {
+    /// Like [`start`](Self::start), for a node that [records a journal](Self::recorded).
+    ///
+    /// # Errors
+    /// Fails for the same reasons as [`start`](Self::start).
+    pub fn start_recorded(
+        identity: Identity,
+        params: Params,
+        seed: [u8; 32],
+        wall_time: Duration,
+        now: Instant,
+    ) -> Result<Self, CommandError> {
+        Ok(Self::recorded(identity, params, seed, now)?.begin_run(&seed, wall_time, now))
+    }
+
+    /// Creates a node that records its inputs and outputs in a [journal](crate::journal). Call
+    /// [`take_journal`](Self::take_journal) after each drain. Clones do not record.
+    ///
+    /// # Errors
+    /// Fails for the same reasons as [`new`](Self::new).
+    pub fn recorded(
+        identity: Identity,
+        params: Params,
+        seed: [u8; 32],
+        now: Instant,
+    ) -> Result<Self, CommandError> {
+        let start = Start::new(&identity, &params, seed, now);
+        let mut node = Self::new(identity, params, seed, now)?;
+        node.tape = Tape::begin(start);
+        Ok(node)
+    }
+
+    /// Appends the journal data recorded since the last call to `out`.
+    ///
+    /// Returns `false` if the node is not [recording](Self::recorded). Recording stops once 64 MiB
+    /// are pending.
+    pub fn take_journal(&mut self, out: &mut Vec<u8>) -> bool {
+        self.tape.take(out)
+    }
+
+    /// Starts a new journal from a checkpoint of the current state, for log rotation.
+    ///
+    /// Drain the node and call [`take_journal`](Self::take_journal) first; the next call then
+    /// yields the start of the new journal. Returns `false` if the node is not recording or has
+    /// pending actions.
+    // Inline, so that only a program that records journals compiles the serialiser of a node.
+    #[inline]
+    pub fn restart_journal(&mut self) -> bool {
+        if !self.cx.outbox.is_empty() || !self.tape.is_recording() {
+            return false;
+        }
+        let node = self.save();
+        self.tape
+            .restart(self.cx.now, node, self.transport.envelope.keys());
+        true
+    }
+
+    /// Stops recording.
+    pub fn end_journal(&mut self) {
+        self.tape = Tape::default();
+    }
+
+    /// Returns a close lower bound on the bytes that [`take_journal`](Self::take_journal) would
+    /// append.
+    #[must_use]
+    pub fn journal_len(&self) -> usize {
+        self.tape.waiting()
+    }
+
+    /// Serialises a drained node, except for its keys and its profile pool.
+    #[inline]
+    pub(crate) fn save(&self) -> Vec<u8> {
+        /// A dynamic sink, so that the serialiser is compiled once for both passes.
+        struct Output<'a>(&'a mut dyn Sink);
+
+        impl Flavor for Output<'_> {
+            type Output = ();
+
+            fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+                self.try_extend(&[byte])
+            }
+
+            fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+                self.0.put(bytes);
+                Ok(())
+            }
+
+            fn finalize(self) -> postcard::Result<()> {
+                Ok(())
+            }
+        }
+
+        let write = |sink: &mut dyn Sink| {
+            postcard::serialize_with_flavor(self, Output(sink))
+                .expect("every field of a node is serialisable");
+        };
+        // A reallocation, also for the seal, would leave plaintext in freed memory.
+        let mut capacity = PACKET_OVERHEAD;
+        write(&mut capacity);
+        let mut saved = Vec::with_capacity(capacity);
+        write(&mut saved);
+        saved
+    }
+
+    /// Deserialises a node. Returns `None` unless this build [saved](Self::save) the bytes.
+    #[inline]
+    pub(crate) fn resume(saved: &[u8], keys: Option<Keyring>) -> Option<Self> {
+        let mut node: Self = postcard::from_bytes(saved).ok()?;
+        node.members.reindex();
+        node.coordinates.reindex();
+        if let Some(keys) = keys {
+            node.transport.envelope.set_keys(keys);
+        }
+        Some(node)
+    }
+}
 
 impl Start {
     /// Recreates the node, with recording disabled.
