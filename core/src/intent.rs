@@ -3,6 +3,7 @@
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::clock::{CEILING, LamportTime};
 use crate::name::Name;
@@ -62,7 +63,7 @@ impl Intent {
 }
 
 /// An owned intent, as it is gossiped.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct QueuedIntent {
     pub(crate) name: Name,
     pub(crate) intent: Intent,

@@ -87,7 +87,7 @@ impl Request {
 
     /// Requests everything that is newer than `entries`, or is not among them.
     pub(crate) fn everything(mut entries: Vec<Entry>) -> Self {
-        entries.sort_by_key(|entry| entry.key);
+        sort_by_key(&mut entries);
         Self {
             buckets: vec![u8::MAX],
             entries,
@@ -152,9 +152,13 @@ impl Request {
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut request: Self = postcard::from_bytes(bytes).ok()?;
-        request.entries.sort_by_key(|entry| entry.key);
+        sort_by_key(&mut request.entries);
         Some(request)
     }
+}
+
+fn sort_by_key(entries: &mut [Entry]) {
+    entries.sort_by_key(|entry| entry.key);
 }
 
 /// The answer to a [`Request`]: an encoded list that exceeds its budget by at most one item.

@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Deref;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use zeroize::{Zeroize as _, Zeroizing};
 
 /// Bytes that are overwritten when they are dropped, and not printed.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Saved)]
 pub(crate) struct Secret(Zeroizing<Box<[u8]>>);
 
 impl From<&[u8]> for Secret {

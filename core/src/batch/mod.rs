@@ -27,7 +27,7 @@ mod write;
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::codec::Update;
 pub(crate) use self::pace::longest_pause;
@@ -74,7 +74,7 @@ pub(crate) fn gossip_reason(members: &Members, cx: &Cx) -> Option<GossipReason> 
 }
 
 /// A node's two roles in spreading updates: it reports its own, and publishes those of its peers.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Batcher {
     /// Until then, member checksums may differ only because updates are in flight.
     unsettled_until: Instant,

@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::context::Cx;
 use crate::context::timers::Timer;
@@ -20,7 +20,7 @@ const MAX_INTERVALS: usize = 5;
 /// This many queued updates fill their packets, so waiting for more saves little.
 const FULL_QUEUE: usize = 64;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Pace {
     pause: Duration,
     /// The end of the pause for an urgent update, or a full queue.

@@ -4,7 +4,7 @@
 
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::queue::{self, Queue};
 use super::unsent::Unsent;
@@ -22,7 +22,7 @@ const MAX_ARRIVALS: usize = 256;
 /// The unit of a batch's time, in microseconds.
 const TICK_MICROS: u64 = 250_000;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Publisher {
     pub(super) unsent: Unsent,
 }

@@ -3,20 +3,19 @@
 //! A queue notes only what has changed, and has one entry per member. The content is read from the
 //! member table when the update is sent.
 
-use alloc::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::codec::Update;
 use crate::member::Slot;
 use crate::membership::Change;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::{Record, State};
+use crate::sorted::SortedMap;
 
-pub(super) type Queue = BTreeMap<Slot, Changes>;
+pub(super) type Queue = SortedMap<Slot, Changes>;
 
 /// What other nodes may lack about a member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 pub(crate) struct Changes {
     /// Its state or incarnation has changed, according to this accuser.
     pub(super) state: Option<Accuser>,

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::codec::Update;
 use super::pace::{longest_pause, shortest_pause, urgent_pause};
@@ -39,7 +39,7 @@ pub(super) fn busy_time(updates: usize) -> Duration {
     TIME_PER_UPDATE * updates.saturating_sub(UPDATE_BURST) as u32
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Reporter {
     pub(super) unsent: Unsent,
     in_flight: Vec<InFlight>,
@@ -48,14 +48,14 @@ pub(super) struct Reporter {
 }
 
 /// Updates that are sent together.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct Report {
     updates: Queue,
     /// The responsive roots that have let these updates time out.
     passed_roots: usize,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct InFlight {
     report: Report,
     root: PeerId,

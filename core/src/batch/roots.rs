@@ -9,7 +9,7 @@
 
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
@@ -27,10 +27,10 @@ const RECENT_PROBES: u32 = 10;
 
 /// A cache of the live members with the lowest name hashes, in that order. It includes those that cannot
 /// be roots now, because a leave can be refuted and an agent upgraded.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Roots(Vec<Candidate>);
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Saved)]
 struct Candidate {
     /// The hash of its name.
     id: u64,

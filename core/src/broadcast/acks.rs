@@ -3,16 +3,17 @@
 //! A request is soon followed by its reply, and often a reply by the next request. Their acks therefore wait
 //! briefly. A receipt travels with the ack of its hop, so that the link retransmits the message if it is lost.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
+use crate::sorted::SortedMap;
 use crate::wire::message::{HopAck, Message};
 
 /// How long an ack waits for data. It is well below the least that a timeout adds to a round trip.
@@ -31,7 +32,7 @@ const MAX_REASSEMBLED: usize = 256;
 /// The encoded size of an ack or a receipt, at most.
 const ACK_SIZE: usize = 12;
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Saved)]
 pub(crate) enum PendingAck {
     Hop(HopAck),
     /// The receipt for a message in the preceding hop.
@@ -51,7 +52,7 @@ impl PendingAck {
     }
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 struct Waiting {
     acks: Vec<PendingAck>,
     /// True while the outbox holds a request to send them.
@@ -66,9 +67,9 @@ impl Waiting {
     }
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Acks {
-    waiting: BTreeMap<SocketAddr, Waiting>,
+    waiting: SortedMap<SocketAddr, Waiting>,
     /// The hash and the id of recent messages that came in fragments. If an ack is lost, only some of those are
     /// sent again.
     reassembled: VecDeque<(u64, u64)>,

@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::context::Cx;
 use crate::context::delay::TIMEOUT_MARGIN;
@@ -26,7 +26,7 @@ const MAX_THINNING: u8 = 3;
 const FULL_CREDIT: u32 = 16;
 
 /// When a packet was sent, and when its ack arrived.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Saved)]
 pub(super) struct Flight {
     pub(super) sent: Instant,
     pub(super) acked: Instant,
@@ -46,7 +46,7 @@ impl Flight {
     }
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct RoundTrip {
     smoothed: Duration,
     variation: Duration,
@@ -137,7 +137,7 @@ pub(super) fn queueing_limit(cx: &Cx) -> Duration {
 }
 
 /// How many packets may be in flight.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct Window {
     packets: u32,
     /// How often the window has been halved below one packet.

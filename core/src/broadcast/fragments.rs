@@ -2,13 +2,13 @@
 //!
 //! A forwarder sends on each fragment as it arrives, so a large payload is pipelined down the tree.
 
-use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::{Fragment, Payload};
 
@@ -45,17 +45,17 @@ pub(super) fn split(payload: &Payload<'_>, limit: usize) -> Vec<Vec<u8>> {
     fragments.map(|it| wrap(it).encode()).collect()
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 struct Partial {
-    pieces: BTreeMap<u32, Vec<u8>>,
+    pieces: SortedMap<u32, Vec<u8>>,
     bytes: usize,
     extended: Instant,
 }
 
 /// Payloads of which some fragments have arrived, by hash.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Reassembly {
-    partial: BTreeMap<u64, Partial>,
+    partial: SortedMap<u64, Partial>,
     bytes: usize,
 }
 

@@ -7,7 +7,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::acks::MAX_DELAYED_ACKS;
 use super::congestion::{Flight, RoundTrip, Window, queueing_limit};
@@ -56,7 +56,7 @@ const MAX_SPACING_PROBES: u32 = 2;
 /// Items per packet. A memberlist packet holds at most 255 messages.
 const MAX_PACKET_ITEMS: usize = 250;
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct InFlight {
     seq: u32,
     sent: Instant,
@@ -71,7 +71,7 @@ impl InFlight {
 }
 
 /// The sending side of the link to one peer. The receiving side has no state.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct Link {
     pub(super) peer: Peer,
     /// True while the outbox holds a request to transmit on this link.

@@ -1,11 +1,10 @@
 //! The bounded table of a node's links, and their timer.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::acks::PendingAck;
 use super::congestion::{Flight, queueing_limit};
@@ -19,6 +18,7 @@ use crate::context::outbox::Output;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::member::Name;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::wire::message::{HopItem, Message, Payload, SerfMessage};
 use crate::wire::native::{append_item, read_message};
@@ -99,14 +99,14 @@ pub(crate) enum Content {
     },
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Links {
-    by_peer: BTreeMap<PeerId, Box<Link>>,
+    by_peer: SortedMap<PeerId, Box<Link>>,
     /// The links that have something queued or in flight.
-    active: BTreeSet<PeerId>,
+    active: SortedSet<PeerId>,
     /// Packets without an ack. They stay after their timeout, so that a late ack still corrects
     /// the round-trip estimate.
-    unacked: BTreeMap<u32, (PeerId, Instant)>,
+    unacked: SortedMap<u32, (PeerId, Instant)>,
 }
 
 impl Links {

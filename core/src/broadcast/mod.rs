@@ -22,7 +22,7 @@ mod tree;
 
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::acks::Acks;
 pub(crate) use self::acks::PendingAck;
@@ -56,18 +56,18 @@ const ITEM_OVERHEAD: usize = 18;
 const MAX_PIECE: usize = 1100;
 
 /// A command that ends when the children have acknowledged its broadcast.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Awaited {
     id: CommandId,
     deadline: Instant,
     acks: u32,
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Broadcast {
     links: Links,
     pub(crate) acks: Acks,
-    #[serde(skip)]
+    #[saved(skip)]
     ring: Ring,
     forwarded: Forwarded,
     reassembly: Reassembly,

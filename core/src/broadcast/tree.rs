@@ -1,11 +1,10 @@
 //! Routing: which peers get an item, and which part of the ring each has to cover.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::item::Item;
@@ -17,6 +16,7 @@ use crate::context::delay::TIMEOUT_MARGIN;
 use crate::context::peer::{Peer, PeerId};
 use crate::member::HOST_BITS;
 use crate::membership::table::record::{Record, State};
+use crate::sorted::SortedMap;
 
 /// A child is bypassed if its link is this many times slower than its successor's.
 const SLOW_FACTOR: u32 = 4;
@@ -28,7 +28,7 @@ const SUCCESSORS: usize = 2;
 const FORWARDED_PAYLOADS: usize = 2048;
 
 /// A peer to which this node has sent an item itself.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Saved)]
 pub(super) struct Child {
     pub(super) id: PeerId,
     /// The region and subnet for which it forwards; `None` if it forwards for no member.
@@ -126,10 +126,10 @@ fn forwarding_delay(member: &Record, links: &Links, cx: &Cx) -> Option<Duration>
 
 /// How far this node has forwarded recent payloads. Without it, each lost ack would duplicate a
 /// whole subtree's traffic.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Forwarded {
-    current: BTreeMap<u64, u64>,
-    previous: BTreeMap<u64, u64>,
+    current: SortedMap<u64, u64>,
+    previous: SortedMap<u64, u64>,
 }
 
 impl Forwarded {

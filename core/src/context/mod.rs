@@ -18,7 +18,7 @@ use alloc::boxed::Box;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::delay::Delays;
 use self::dest::Dest;
@@ -35,7 +35,7 @@ use crate::stats::Counters;
 use crate::time::Instant;
 
 /// The phase of a node's life cycle.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 pub(crate) enum Phase {
     Running,
     Leaving,
@@ -43,7 +43,7 @@ pub(crate) enum Phase {
 }
 
 /// The context of a part. The fields that every input touches come first in memory.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C)]
 pub(crate) struct Cx {
     /// The time of the current input. It never decreases.

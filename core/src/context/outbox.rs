@@ -9,7 +9,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::dest::Dest;
 use super::peer::{Peer, PeerId};
@@ -218,9 +218,9 @@ impl Output {
 
 /// A bounded queue of pending actions. They are not serialised, because only drained nodes are
 /// saved.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct Outbox {
-    #[serde(skip)]
+    #[saved(skip)]
     queue: VecDeque<Output>,
     limit: usize,
     /// Raises the limit, because a single join reports every member.

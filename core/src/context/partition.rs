@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::Cx;
 use super::delay::PEER_MEMORY_PROBES;
@@ -24,7 +24,7 @@ const SMALLEST_SIDE: usize = 3;
 
 const WORD_BITS: usize = u64::BITS as usize;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Partition {
     /// Until then, two sides are catching up with each other.
     healing_until: Instant,
@@ -35,7 +35,7 @@ pub(crate) struct Partition {
 }
 
 /// The returns and refutations that belong together.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 struct Episode {
     end: Instant,
     /// A bit for each slot whose member has returned.

@@ -15,7 +15,6 @@ mod receive;
 mod refusal;
 mod shortcut;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
@@ -23,7 +22,7 @@ use core::net::SocketAddr;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::action::{CommandId, Outcome, StreamFailure, StreamId};
@@ -37,6 +36,7 @@ use crate::limits::{MAX_COMMANDS, MAX_MESSAGE};
 use crate::member::Name;
 use crate::membership::Members;
 use crate::paths::Paths;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::transport::Transport;
 use crate::transport::streams::Role;
@@ -58,12 +58,12 @@ pub(crate) const FRAME_OVERHEAD: usize = 1024;
 /// The bytes in flight to a peer, in messages of the largest size.
 const LARGEST_IN_FLIGHT: usize = 4;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Direct {
     /// Makes ids differ between runs.
     salt: u64,
     /// By id: a salted hash of the peer's name in the upper half, and the command in the lower.
-    in_flight: BTreeMap<u64, Outgoing>,
+    in_flight: SortedMap<u64, Outgoing>,
     /// The streams of finished messages, which are aborted unless they end in time.
     released: Vec<Released>,
     /// True if a message may be waiting for a stream.
@@ -76,17 +76,17 @@ pub(crate) struct Direct {
     /// True once the node's departure is due. It then accepts no request, so that its replies come to an end.
     pub(crate) is_departing: bool,
     /// Hashes of received messages: the current generation and the previous one.
-    received: [BTreeSet<u64>; 2],
+    received: [SortedSet<u64>; 2],
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Released {
     stream: StreamId,
     message: u64,
     deadline: Instant,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct Outgoing {
     pub(crate) command: CommandId,
     to: Name,
@@ -359,7 +359,7 @@ impl Direct {
         if !mem::take(&mut self.needs_stream) {
             return;
         }
-        let mut open = BTreeMap::<u64, usize>::new();
+        let mut open = SortedMap::<u64, usize>::new();
         let streamed = self.in_flight.iter().filter(|(_, it)| it.stream.is_some());
         let ending = self.released.iter().map(|it| &it.message);
         for id in streamed.map(|(id, _)| id).chain(ending) {

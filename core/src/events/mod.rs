@@ -16,7 +16,7 @@ mod time_set;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::buffer::EventBuffer;
@@ -61,7 +61,7 @@ impl Past {
 }
 
 /// The user events that a node has received.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct Events {
     pub(crate) clock: LamportClock,
     pub(crate) send_clock: SendClock,

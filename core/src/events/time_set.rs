@@ -1,19 +1,19 @@
 //! A bounded set of Lamport times, stored as ranges.
 
-use alloc::collections::BTreeMap;
 use core::ops::Range;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::clock::LamportTime;
+use crate::sorted::SortedMap;
 
 /// Ranges that a set holds. Above this, it forgets the earliest.
 const MAX_RANGES: usize = 16_384;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct TimeSet {
     /// The exclusive end of each range, by its start. Ranges are disjoint and not empty.
-    ranges: BTreeMap<LamportTime, LamportTime>,
+    ranges: SortedMap<LamportTime, LamportTime>,
 }
 
 impl TimeSet {

@@ -1,6 +1,6 @@
 //! Commands that wait until their message has been gossiped.
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::{Gossip, retransmit_limit};
 use crate::action::CommandId;
@@ -12,7 +12,7 @@ use crate::member::{Name, Slot};
 use crate::membership::Members;
 use crate::time::Instant;
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct Awaited {
     id: CommandId,
     subject: Subject,
@@ -20,7 +20,7 @@ pub(super) struct Awaited {
 }
 
 /// The message that a command waits for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Saved)]
 pub(crate) enum Subject {
     /// The update about a member.
     Update(Slot),

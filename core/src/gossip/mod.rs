@@ -19,7 +19,7 @@ mod queues;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::awaited::Awaited;
 pub(crate) use self::awaited::{Sent, Subject};
@@ -46,7 +46,7 @@ use crate::time::{Instant, nanos};
 const UNLIMITED: usize = u32::MAX as usize;
 
 /// A queued update about a member.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Saved)]
 struct Update {
     subject: Slot,
     by: Accuser,
@@ -61,7 +61,7 @@ impl Broadcast for Update {
 }
 
 /// The gossip queues and their schedule.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C, align(64))]
 pub(crate) struct Gossip {
     /// `false` only if all queues are empty.

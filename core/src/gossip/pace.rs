@@ -9,7 +9,7 @@
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::context::Cx;
 use crate::time::{Instant, nanos};
@@ -18,7 +18,7 @@ use crate::time::{Instant, nanos};
 const FIRST_PAUSE: Duration = Duration::from_millis(4);
 
 /// The backoff and the token bucket of gossip rounds.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct Pace {
     /// The offset of periodic rounds, which keeps nodes from synchronising.
     phase: Instant,

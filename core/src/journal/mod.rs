@@ -44,6 +44,8 @@ mod checkpoint;
 mod entry;
 mod hash;
 mod read;
+#[cfg(test)]
+mod saved_tests;
 mod tape;
 #[cfg(test)]
 mod tests;

@@ -3,11 +3,10 @@
 //! As a data set for repair, the state has one entry per live member, with that member's generation
 //! and latest version.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::data::{Merged, NodeState, is_plausible};
 use super::{States, run_number};
@@ -17,6 +16,7 @@ use crate::member::Slot;
 use crate::membership::Members;
 use crate::reconcile::{Delta, Entry, Request};
 use crate::repair::watch_gaps;
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::StateDelta;
 use crate::wire::native::append_item;
@@ -40,13 +40,13 @@ pub(crate) struct StateUpdate {
 }
 
 /// Changes that arrived before their predecessors, by member, generation and preceding version.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Held {
-    changes: BTreeMap<(Slot, u64, LamportTime), HeldChange>,
+    changes: SortedMap<(Slot, u64, LamportTime), HeldChange>,
     bytes: usize,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct HeldChange {
     upto: LamportTime,
     encoded: Vec<u8>,

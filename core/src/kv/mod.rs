@@ -13,11 +13,10 @@ mod delta;
 mod sync;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::cluster::ClusterKeys;
@@ -30,18 +29,19 @@ use crate::context::timers::Timer;
 use crate::event::Event;
 use crate::member::{Name, Slot};
 use crate::membership::Members;
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// The key-value state of all members.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct States {
     /// Allocated on first use.
     store: Option<Box<Store>>,
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 struct Store {
-    states: BTreeMap<Slot, Arc<NodeState>>,
+    states: SortedMap<Slot, Arc<NodeState>>,
     /// The source of all versions.
     clock: LamportClock,
     /// The total size of `states`.

@@ -15,7 +15,7 @@ pub(crate) mod push_pull;
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 pub(crate) use self::gateway::Gateway;
 pub(crate) use self::kv::{answer_versions, write_versions};
@@ -30,7 +30,7 @@ use crate::wire::message::{Digest, EventOffer, RawName};
 /// Probe intervals between two push/pulls for differing members.
 const MEMBER_SYNC_PROBES: u32 = 4;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Legacy {
     /// The digest that precedes the ping in the packet being read.
     pub(crate) digest: Option<Digest>,

@@ -6,13 +6,12 @@
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::Members;
 use super::Source;
@@ -23,6 +22,7 @@ use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::event::Event;
 use crate::member::Name;
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::transport::exchange::NOT_ADMITTED;
 use crate::wire::Wire;
@@ -35,21 +35,21 @@ const REFUSED_FOR: Duration = Duration::from_secs(60);
 const MAX_REFUSED: usize = 1024;
 
 /// The waiting and the refused newcomers.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Admission {
-    waiting: BTreeMap<Name, Waiting>,
-    refused: BTreeMap<Name, Refused>,
+    waiting: SortedMap<Name, Waiting>,
+    refused: SortedMap<Name, Refused>,
 }
 
 /// A newcomer that awaits the application's decision.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct Waiting {
     pub(crate) record: Record,
     /// Where its announcement has come from.
     pub(crate) source: Source,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Refused {
     /// The record that the member table would hold.
     record: Record,

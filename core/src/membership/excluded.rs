@@ -2,16 +2,16 @@
 //! skipped, so that they do not keep the other members apart.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::{Members, same_endpoint};
 use crate::context::Cx;
 use crate::event::{Event, Exclusion};
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::Alive;
 
@@ -22,8 +22,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(3600);
 const MAX_REPORTED: usize = 64;
 
 /// The time of the last report about each excluded member.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Excluded(BTreeMap<Box<[u8]>, Instant>);
+#[derive(Debug, Clone, Default, Saved)]
+pub(super) struct Excluded(SortedMap<Box<[u8]>, Instant>);
 
 impl Excluded {
     /// Returns `true` if a report about this member is due.

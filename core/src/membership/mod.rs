@@ -42,7 +42,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 pub(crate) use self::apply::{Novelty, same_endpoint};
 pub(crate) use self::delta::MemberItem;
@@ -71,7 +71,7 @@ use crate::wire::message::{Alive, RawName};
 const MAX_INTENTS: usize = 4096;
 
 /// The member table and the state that guards its transitions.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C, align(64))]
 pub(crate) struct Members {
     table: Table,
@@ -109,7 +109,7 @@ enum Transition {
 }
 
 /// Where an update comes from, which decides how a large cluster passes it on. Later variants ask for more.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Saved)]
 pub(crate) enum Source {
     /// The cluster has it already: it came in a broadcast, or this node is catching up.
     Cluster,

@@ -9,7 +9,7 @@
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::Node;
 use crate::action::{CommandId, Outcome};
@@ -31,7 +31,7 @@ const FIRST_PINGS: usize = 8;
 const MAX_PINGS: usize = 128;
 
 /// The leave in progress.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct Leave {
     pub(super) id: CommandId,
     /// The earliest time for the departure.
@@ -49,7 +49,7 @@ pub(super) struct Leave {
 }
 
 /// The pings that carry the departure.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Farewell {
     seq: u32,
     /// The members that have not had a ping in this pass.

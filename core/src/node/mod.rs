@@ -53,7 +53,7 @@ use core::hint;
 use core::time::Duration;
 
 use postcard::ser_flavors::Flavor;
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::leave::Leave;
 use crate::batch::Batcher;
@@ -102,10 +102,10 @@ use crate::wire::{Wires, append_run_id, remove_batches};
 ///
 /// Fields are laid out so that frequently used state shares cache lines, because cache misses
 /// dominate in simulations of thousands of nodes.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C, align(64))]
 pub struct Node {
-    #[serde(skip)]
+    #[saved(skip)]
     tape: Tape,
     states: States,
     /// `None` if there is no admission rule.

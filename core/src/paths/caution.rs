@@ -4,7 +4,7 @@
 //! turned out to work, each search first gives the direct path a few tries of its own. Behind a clean split there is
 //! nothing to find, so searches back off.
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::context::Cx;
 use crate::time::Instant;
@@ -15,7 +15,7 @@ const MEMORY_PROBES: u32 = 20;
 /// The longest backoff, in probe intervals.
 const MAX_BACKOFF_PROBES: u32 = 8;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Caution {
     until: Instant,
 

@@ -19,12 +19,11 @@ mod routes;
 mod search;
 mod send;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::caution::Caution;
 pub(crate) use self::receive::Received;
@@ -35,6 +34,7 @@ use crate::member::release::{self, Release};
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::reachability::Detour;
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::Endpoint;
 
@@ -52,7 +52,7 @@ const SHORTEST_ROUND: Duration = Duration::from_millis(25);
 const HEAD_START: u8 = 4;
 
 /// A way to a peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 enum Route {
     Direct,
     /// Through this member. Either leg may be a stream, or have a relay of its own.
@@ -79,13 +79,13 @@ impl Arrival {
     }
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Paths {
     routes: Routes,
     /// How the datagram that is being read has arrived.
-    #[serde(skip)]
+    #[saved(skip)]
     pub(crate) arrival: Arrival,
-    searches: BTreeMap<SocketAddr, Search>,
+    searches: SortedMap<SocketAddr, Search>,
     caution: Caution,
     /// The members to try first as relays, the most promising at the front.
     relays: Vec<Slot>,

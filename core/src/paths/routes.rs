@@ -1,10 +1,9 @@
 //! The peers that have a detour, and the schedule on which their direct paths are tried again.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::{Route, guess};
 use crate::context::Cx;
@@ -12,6 +11,7 @@ use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::reachability::{Detour, PeerPath};
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// Detours at once. One that is evicted is found again when it is needed.
@@ -29,19 +29,19 @@ const TEST_PROBES: u32 = 3;
 /// Probe intervals after which a detour has outlasted more tests of its direct path than packet loss would.
 const ESTABLISHED_PROBES: u32 = 5;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Routes {
-    detours: BTreeMap<SocketAddr, Entry>,
+    detours: SortedMap<SocketAddr, Entry>,
     /// The peers whose direct path was in doubt, and when it answered. They are kept only while there are detours.
-    direct: BTreeMap<SocketAddr, Instant>,
+    direct: SortedMap<SocketAddr, Instant>,
     /// The peers that get datagrams directly but answer on a detour, and when they last confirmed that.
-    one_way: BTreeMap<SocketAddr, Instant>,
+    one_way: SortedMap<SocketAddr, Instant>,
     has_lasting: bool,
     has_established: bool,
     next_turn: Instant,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Entry {
     peer: Slot,
     route: Route,

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::load::Load;
 use super::{HEAD_START, Paths, Route, may_support_paths};
@@ -48,7 +48,7 @@ const KNOWN_RELAYS: usize = 4;
 /// The datagrams that a search keeps, to send them again on the path that it finds.
 const MAX_HELD: usize = 4;
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct Search {
     peer: Slot,
 

@@ -2,10 +2,10 @@
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 /// The local health multiplier. Zero is healthy, and each failure that may be local raises it.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Saved)]
 pub(crate) struct Awareness {
     score: u8,
     /// The exclusive upper bound.

@@ -11,7 +11,7 @@
 use alloc::vec::Vec;
 use core::mem;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::context::Cx;
 use crate::context::timers::Timer;
@@ -50,7 +50,7 @@ const PATIENCE_BOUNDS: (u32, u32) = (12, 60);
 const LIFETIME_PROBES: u32 = 60;
 
 /// A census in progress. It takes a step once per probe timeout.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct Census {
     began: Instant,
     /// The probe intervals before the first suspicion.
@@ -68,14 +68,14 @@ pub(super) struct Census {
     streak: u32,
 }
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Saved)]
 struct Ping {
     seq: u32,
     slot: Slot,
     purpose: Purpose,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 enum Purpose {
     /// The first ping of a member.
     Count,

@@ -27,13 +27,13 @@ pub(crate) mod round_trips;
 mod stalls;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::awareness::Awareness;
 use self::census::Census;
@@ -56,6 +56,7 @@ use crate::membership::order::Order;
 use crate::membership::table::record::{Record, State};
 use crate::paths::Arrival;
 use crate::rng::{Purpose, Rng};
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// The first gossip protocol version that supports nacks.
@@ -68,7 +69,7 @@ const STREAM_PING_SINCE: u8 = 3;
 const MIN_REFUSALS: usize = 2;
 
 /// The failure detector.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C, align(64))]
 pub(crate) struct Detector {
     /// The probe in flight.
@@ -84,14 +85,14 @@ pub(crate) struct Detector {
     /// At most one for each of the last three probes.
     overdue: Vec<Overdue>,
     /// Indirect probes for peers, by local sequence number.
-    helping: BTreeMap<u32, HelperProbe>,
+    helping: SortedMap<u32, HelperProbe>,
     /// The deadlines of nacks, in order. Some may be obsolete.
     nacks: VecDeque<(Instant, u32)>,
     rng: Rng,
     replies: Replies,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Probe {
     seq: u32,
     slot: Slot,
@@ -150,7 +151,7 @@ impl Detector {
             stalls: Stalls::default(),
             next_census: Instant::ZERO,
             overdue: Vec::new(),
-            helping: BTreeMap::new(),
+            helping: SortedMap::new(),
             nacks: VecDeque::new(),
             rng: Rng::new(seed, Purpose::Probe),
             replies: Replies::default(),

@@ -6,7 +6,7 @@
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::Detector;
 use crate::context::Cx;
@@ -24,7 +24,7 @@ const PINGS: u32 = 4;
 /// packets, and its suspicions are how the cluster [finds that out](super::lossy).
 const ACKS: u32 = 2;
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct Overdue {
     slot: Slot,
     /// Its incarnation at the failed probe. A later one shows that it has run since.

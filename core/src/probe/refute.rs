@@ -4,7 +4,7 @@
 
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::Detector;
 use crate::context::Cx;
@@ -18,7 +18,7 @@ use crate::wire::message::Accusation;
 const REPLIES_PER_GOSSIP_NODE: u8 = 4;
 
 /// The rate limit of replies, whose destination can be forged.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Replies {
     interval_start: Instant,
     sent: u8,

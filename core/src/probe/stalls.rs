@@ -6,7 +6,7 @@
 
 use alloc::collections::VecDeque;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::context::Cx;
 use crate::time::Instant;
@@ -18,7 +18,7 @@ const WINDOW_PROBES: u32 = 60;
 /// The probes that are remembered. A node gets about one per probe interval.
 const REMEMBERED: usize = 16;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Stalls {
     /// When the latest stalls ended, oldest first.
     latest: VecDeque<Instant>,

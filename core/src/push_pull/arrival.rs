@@ -2,7 +2,7 @@
 
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::PushPull;
 use crate::clock::LamportTime;
@@ -40,7 +40,7 @@ pub(crate) struct Contact<'a> {
 }
 
 /// The signs that a cluster knew this node before its first push/pull ended.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Saved)]
 pub(super) struct History {
     has_accepted_announcement: bool,
     has_refuted: bool,

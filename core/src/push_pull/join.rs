@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::action::{CommandId, Outcome, StreamFailure};
 use crate::context::Cx;
@@ -26,7 +26,7 @@ const MAX_DIALS_WHEN_ANSWERED: usize = 64;
 pub(crate) const MAX_SEEDS: usize = 1024;
 
 /// What a join was asked to do.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Saved)]
 pub(crate) struct JoinMode {
     /// Deliver the cluster's earlier user events, too.
     pub(crate) replay: bool,
@@ -36,7 +36,7 @@ pub(crate) struct JoinMode {
     pub(crate) is_first: bool,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct Join {
     pub(crate) id: CommandId,
     pub(crate) mode: JoinMode,
@@ -67,7 +67,7 @@ impl Join {
     }
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Joins(Vec<Join>);
 
 impl Joins {

@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::arrival::History;
 use self::join::{Joins, MAX_SEEDS};
@@ -31,12 +31,13 @@ use crate::membership::order::Order;
 use crate::membership::table::record::{Record, State};
 use crate::membership::{Members, same_endpoint, scaling};
 use crate::rng::{Purpose, Rng};
+use crate::sorted::SharedSort as _;
 use crate::time::{Instant, nanos};
 use crate::wire::Wire;
 use crate::wire::message::RawName;
 
 /// The joins, the redials and the schedule of periodic push/pulls.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C, align(64))]
 pub(crate) struct PushPull {
     /// The delay before the latest of the early push/pulls that follow a join.
@@ -177,7 +178,7 @@ impl PushPull {
             record.is_some_and(|it| is_candidate(it, cx))
         };
         let mut failed: Vec<_> = order.filter(is_failed).collect();
-        failed.sort_by_key(|slot| !members.was_alive_in_snapshot(*slot));
+        failed.shared_sort_by_key(|slot| !members.was_alive_in_snapshot(*slot));
         failed.truncate(MAX_SEEDS);
         failed
     }

@@ -2,12 +2,11 @@
 //!
 //! It works like the event buffer, but stores only times and ids.
 
-use alloc::collections::BTreeSet;
-
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::clock::LamportTime;
 use crate::clock::window::{Refused, Window};
+use crate::sorted::SortedSet;
 use crate::wire::query::QueryKey;
 
 /// The maximum number of stored queries. A flood of distinct times raises the minimum time, and a
@@ -15,10 +14,10 @@ use crate::wire::query::QueryKey;
 pub(crate) const MAX_QUERIES: usize = 1 << 14;
 
 /// The queries of recent times.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct QueryBuffer {
     window: Window,
-    seen: BTreeSet<QueryKey>,
+    seen: SortedSet<QueryKey>,
 }
 
 impl QueryBuffer {
@@ -26,7 +25,7 @@ impl QueryBuffer {
     pub(crate) const fn new(times: u64) -> Self {
         Self {
             window: Window::new(times),
-            seen: BTreeSet::new(),
+            seen: SortedSet::new(),
         }
     }
 

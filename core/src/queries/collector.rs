@@ -4,15 +4,15 @@
 //! Each member counts once, and the total is bounded by the cluster size. Answers are delivered at
 //! once; only their senders are stored.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::error::CommandError;
 use crate::member::Name;
 use crate::query::{Answer, NoAnswer, QuerySummary};
+use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::wire::message::QueryResponse;
 use crate::wire::query::{QueryFlags, QueryKey};
@@ -34,7 +34,7 @@ pub(crate) enum Collected {
 }
 
 /// The limits of one query.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Saved)]
 pub(crate) struct Bounds {
     /// Members that can be expected to answer: those alive or suspected.
     pub(crate) members: usize,
@@ -42,24 +42,24 @@ pub(crate) struct Bounds {
     pub(crate) response_size: usize,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Collector {
     deadline: Instant,
     acks_wanted: bool,
     bounds: Bounds,
-    acked: BTreeSet<Name>,
-    responded: BTreeSet<Name>,
+    acked: SortedSet<Name>,
+    responded: SortedSet<Name>,
     bytes: usize,
     summary: QuerySummary,
     /// The targets that have not responded, or `None` if the targets are unknown.
-    missing: Option<BTreeSet<Name>>,
+    missing: Option<SortedSet<Name>>,
 }
 
 /// The local queries in flight.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Collectors {
-    open: BTreeMap<QueryKey, Collector>,
-    by_deadline: BTreeSet<(Instant, QueryKey)>,
+    open: SortedMap<QueryKey, Collector>,
+    by_deadline: SortedSet<(Instant, QueryKey)>,
 }
 
 impl Collectors {
@@ -83,8 +83,8 @@ impl Collectors {
             deadline,
             acks_wanted,
             bounds,
-            acked: BTreeSet::new(),
-            responded: BTreeSet::new(),
+            acked: SortedSet::new(),
+            responded: SortedSet::new(),
             bytes: 0,
             summary: QuerySummary::default(),
             missing: None,
@@ -95,7 +95,7 @@ impl Collectors {
 
     /// Records the targets, so that the query can end early and name the silent ones. Without known
     /// targets it runs until its deadline.
-    pub(crate) fn expect(&mut self, query: QueryKey, members: BTreeSet<Name>) {
+    pub(crate) fn expect(&mut self, query: QueryKey, members: SortedSet<Name>) {
         if let Some(collector) = self.open.get_mut(&query) {
             collector.missing = (!members.is_empty()).then_some(members);
         }

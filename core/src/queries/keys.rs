@@ -3,13 +3,13 @@
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use zeroize::{Zeroize as _, Zeroizing};
 
 use super::{Queries, QueryHandler};
@@ -21,6 +21,7 @@ use crate::keyring::report::{KeyOperation, KeyReport};
 use crate::keyring::{Key, Keyring, KeyringError};
 use crate::member::Name;
 use crate::query::{Answer, QueryParams};
+use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::wire::memberlist::{
     KeyRequest, read_key_request, read_key_response, write_key_request, write_key_response,
@@ -53,24 +54,24 @@ const MAX_WAITING: usize = 1024;
 const RELAYS: u8 = 3;
 
 /// A local key operation in flight.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct KeyTask {
     id: CommandId,
     /// The members that have not responded.
-    silent: BTreeSet<Name>,
+    silent: SortedSet<Name>,
     report: KeyReport,
 }
 
 /// The local key operations, and the pending responses to those of peers.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct KeyTasks {
-    asked: BTreeMap<QueryKey, KeyTask>,
+    asked: SortedMap<QueryKey, KeyTask>,
     /// `None` unless the application reports when the keyring is saved.
     saving: Option<Box<Saving>>,
 }
 
 /// The responses that wait for the keyring to be saved.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 struct Saving {
     /// The number of keyring changes so far.
     changes: u64,
@@ -78,7 +79,7 @@ struct Saving {
     waiting: Vec<Unsaved>,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Unsaved {
     /// The number of the change that has to be saved.
     change: u64,
@@ -120,7 +121,7 @@ impl QueryHandler<'_> {
     ) -> Result<(CommandId, Option<QueuedQuery>), CommandError> {
         let records = self.members.table().iter().map(|(_, record)| record);
         let live = records.filter(|record| record.state().is_live());
-        let silent: BTreeSet<Name> = live.map(|record| record.profile.name.clone()).collect();
+        let silent: SortedSet<Name> = live.map(|record| record.profile.name.clone()).collect();
         let expected = silent.len();
         let mut payload = Zeroizing::new(Vec::with_capacity(MAX_REQUEST));
         let key = operation.key();

@@ -19,7 +19,7 @@ pub(crate) mod responder;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use zeroize::Zeroizing;
 
 use self::buffer::QueryBuffer;
@@ -50,7 +50,7 @@ use crate::wire::message::{self, Filters, QueryResponse};
 use crate::wire::query::{QueryFlags, QueryKey};
 
 /// The queries that a node has sent and received.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct Queries {
     pub(crate) clock: LamportClock,
     pub(crate) buffer: QueryBuffer,

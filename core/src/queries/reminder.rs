@@ -7,7 +7,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::QueryHandler;
 use super::collector::MAX_OPEN;
@@ -30,7 +30,7 @@ const MAX_REMINDED: usize = 64;
 const MAX_KEYS_TRIED: usize = 16;
 
 /// The queries to resend, with their deadlines.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Reminders(VecDeque<(Instant, QueuedQuery)>);
 
 impl Reminders {

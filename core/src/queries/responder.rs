@@ -1,13 +1,12 @@
 //! Tracks the queries that the application may still answer (wire-protocol reference, section 8.5).
 
-use alloc::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::context::query::ReplyTo;
 use crate::error::SizeError;
 use crate::member::Name;
 use crate::query::Query;
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message;
 use crate::wire::query::{QueryFlags, QueryKey};
@@ -43,7 +42,7 @@ impl From<&message::Query<'_>> for ReplyTo {
     }
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Open {
     deadline: Instant,
     reply_to: ReplyTo,
@@ -51,9 +50,9 @@ struct Open {
 }
 
 /// The queries that the application may still answer.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Responder {
-    open: BTreeMap<QueryKey, Open>,
+    open: SortedMap<QueryKey, Open>,
 }
 
 impl Responder {

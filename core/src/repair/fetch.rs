@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::context::Cx;
 use crate::time::Instant;
@@ -34,7 +34,7 @@ pub(super) const MAX_FETCHES: usize = 2;
 /// Probe intervals of silence that end a fetch whose peer has begun to answer.
 const SILENCE_PROBES: u32 = 3;
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Saved)]
 pub(super) struct Fetch {
     topic: Topic,
     peer: SocketAddr,
@@ -67,7 +67,7 @@ impl Fetch {
 
 /// The fetches of all topics. One that has timed out stays until another needs its place, because its answer may
 /// only be late.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Fetches {
     fetches: Vec<Fetch>,
 }

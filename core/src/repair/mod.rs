@@ -25,7 +25,7 @@ pub(crate) mod sites;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 pub(crate) use self::fetch::MAX_BUDGET;
 use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET};
@@ -69,7 +69,7 @@ pub(crate) const GAP_TIMEOUT_PROBES: u32 = 10;
 /// The same after a sign of a backlog. On a slow link, a node can wait long for its turn.
 const BACKLOG_PATIENCE_PROBES: u32 = 45;
 
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Saved)]
 struct Schedule {
     /// The end of the backoff.
     paused_until: Instant,
@@ -126,7 +126,7 @@ pub(crate) struct Applied {
     pub(crate) is_mostly_known: bool,
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Repair {
     /// The checksums that precede the ping or ack in the packet being read.
     pub(crate) received: Option<Checksums>,

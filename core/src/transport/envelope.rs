@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::peer_keys::PeerKeys;
 use crate::action::StreamFailure;
@@ -31,12 +31,12 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) const KEY_OFFER_SEQ: u32 = u32::MAX;
 
 /// Labels and encrypts packets and streams. Frequently used fields come first in memory.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C)]
 pub(crate) struct Envelope {
     label: Label,
     /// Never saved.
-    #[serde(skip)]
+    #[saved(skip)]
     ring: Option<Box<Ring>>,
     /// The time of the last successful decryption.
     opened: Option<Instant>,
@@ -45,17 +45,17 @@ pub(crate) struct Envelope {
     /// Set if nothing has been decrypted since `reported_at`.
     undecryptable: bool,
     /// Set if the current input arrived in plaintext although there are keys.
-    #[serde(skip)]
+    #[saved(skip)]
     exposed: bool,
     /// Set if the current output is plaintext although there are keys.
-    #[serde(skip)]
+    #[saved(skip)]
     pub(crate) exposes: bool,
     /// A reusable buffer for decryption.
-    #[serde(skip)]
+    #[saved(skip)]
     scratch: Vec<u8>,
     pub(crate) peer_keys: PeerKeys,
     /// The index of the key that decrypted the last stream frame.
-    #[serde(skip)]
+    #[saved(skip)]
     pub(crate) key_in_hand: u8,
     nonces: Rng,
 }

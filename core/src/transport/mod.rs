@@ -21,7 +21,7 @@ pub(crate) mod writer;
 
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::envelope::Envelope;
 use self::kept::Kept;
@@ -32,20 +32,20 @@ use crate::wire::label::Label;
 use crate::wire::memberlist::{Compressor, Unpacker};
 
 /// The transport's state. Frequently used fields come first in memory.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C, align(64))]
 pub(crate) struct Transport {
     pub(crate) envelope: Envelope,
     /// A reusable buffer for the coordinate of an ack.
-    #[serde(skip)]
+    #[saved(skip)]
     pub(crate) scratch: Vec<u8>,
     pub(crate) streams: Streams,
     pub(crate) kept: Kept,
     tunnels: Tunnels,
     /// Decompresses packets in memberlist's format.
-    #[serde(skip, default = "Unpacker::new")]
+    #[saved(skip, default = Unpacker::new)]
     pub(crate) unpacker: Unpacker,
-    #[serde(skip, default = "Compressor::new")]
+    #[saved(skip, default = Compressor::new)]
     pub(crate) compressor: Compressor,
 }
 

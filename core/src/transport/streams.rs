@@ -1,11 +1,10 @@
 //! The open streams, with their roles and deadlines.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::action::{CommandId, StreamId};
 use crate::config::Config;
@@ -14,6 +13,7 @@ use crate::context::dest::Dest;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
 use crate::member::{Name, Profile};
+use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::wire::Wire;
 use crate::wire::memberlist::Framing;
@@ -35,10 +35,10 @@ pub(crate) const IDENTIFY_SEQ: u32 = 0;
 pub(crate) const REFUSAL_SEQ: u32 = u32::MAX;
 
 /// The open streams, by id.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Streams {
-    open: BTreeMap<u64, Stream>,
-    by_deadline: BTreeSet<(Instant, u64)>,
+    open: SortedMap<u64, Stream>,
+    by_deadline: SortedSet<(Instant, u64)>,
     next: u64,
     inbound: usize,
     /// Bytes of unfinished messages in all streams.
@@ -47,7 +47,7 @@ pub(crate) struct Streams {
     dialled_syncs: u8,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct Stream {
     pub(crate) role: Role,
     pub(crate) peer: SocketAddr,
@@ -59,7 +59,7 @@ pub(crate) struct Stream {
 }
 
 /// What a stream is for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Saved)]
 pub(crate) enum Role {
     /// A peer has connected and has not sent its request yet.
     Inbound,
@@ -85,7 +85,7 @@ pub(crate) enum Role {
 }
 
 /// The reason for a push/pull.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 pub(crate) enum Purpose {
     /// A join command.
     Join(CommandId),

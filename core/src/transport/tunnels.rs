@@ -10,13 +10,12 @@
 //! A tunnel may lose datagrams like any other path. It is closed after `stream_timeout`, so that a driver can bound it
 //! like every other stream. It is dialled again on demand, and beforehand if the acceptor has used it.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
 use core::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::Transport;
 use crate::action::{StreamId, StreamInput};
@@ -24,6 +23,7 @@ use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::timers::Timer;
 use crate::context::{Cx, Phase};
 use crate::member::Profile;
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::Wire;
 
@@ -40,10 +40,10 @@ const MAX_WRITTEN: usize = 1 << 20;
 const CONNECT_PROBES: u32 = 2;
 
 /// The open tunnels, oldest first.
-pub(super) type Tunnels = BTreeMap<StreamId, Tunnel>;
+pub(super) type Tunnels = SortedMap<StreamId, Tunnel>;
 
 /// This node's end of a tunnel.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 enum End {
     /// `needs_successor` is true from the acceptor's first datagram until the next tunnel is dialled.
     Dialler { needs_successor: bool },
@@ -51,7 +51,7 @@ enum End {
     Acceptor { may_answer: bool },
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) struct Tunnel {
     peer: Arc<Profile>,
     role: End,

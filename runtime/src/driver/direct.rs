@@ -1,7 +1,6 @@
 //! The callers of direct messages and requests: those in flight, and those that wait for a slot.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{CommandError, CommandId, Instant, Outcome, StreamFailure};
 
 use crate::api::backlog::{Backlog, Entry};
@@ -27,14 +26,14 @@ const TIMED_OUT: Outcome = Outcome::Replied(Err(StreamFailure::TimedOut));
 #[derive(Debug, Default)]
 pub(crate) struct DirectCalls {
     /// The receiver and the caller of each message in flight. The node bounds their number.
-    in_flight: BTreeMap<CommandId, (String, Caller)>,
+    in_flight: SortedMap<CommandId, (String, Caller)>,
     /// The messages to each member that is at its limit.
-    waiting: BTreeMap<String, Backlog<Waiting>>,
+    waiting: SortedMap<String, Backlog<Waiting>>,
     arrivals: u64,
     /// The number of arrivals at which the cancelled calls are removed.
     sweep_at: u64,
     /// Those members for which a slot has become free.
-    freed: BTreeSet<String>,
+    freed: SortedSet<String>,
 }
 
 impl DirectCalls {

@@ -9,6 +9,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 use std::vec;
 
+use serf_core::sorted::SharedSort as _;
+
 pub(super) const SEEDS: &str = "SERF_SEEDS";
 const SHARD: &str = "SERF_SHARD";
 const TIME_BUDGET: &str = "SERF_TIME_BUDGET";
@@ -135,7 +137,7 @@ fn parse_list(text: &str) -> Option<Vec<Range<u64>>> {
     let mut ranges = items
         .map(|item| parse_range(item.trim()))
         .collect::<Option<Vec<_>>>()?;
-    ranges.sort_by_key(|range| range.start);
+    ranges.shared_sort_by_key(|range| range.start);
     Some(ranges)
 }
 

@@ -2,8 +2,7 @@
 //!
 //! A reaped member is no longer listed as failed, which would otherwise look like a recovery.
 
-use std::collections::BTreeMap;
-
+use serf_core::sorted::SortedMap;
 use serf_core::{Event, MemberEvent, MemberEventKind};
 
 use super::views::FailureViews;
@@ -28,7 +27,7 @@ const PERIODS: usize = 16;
 pub(super) struct Absences {
     pub(super) views: FailureViews,
     /// By member, oldest first.
-    periods: BTreeMap<usize, Vec<Forgotten>>,
+    periods: SortedMap<usize, Vec<Forgotten>>,
 }
 
 impl Absences {

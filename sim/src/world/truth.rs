@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use serf_core::sorted::SharedSort as _;
 use serf_core::{Node, Status};
 
 use super::World;
@@ -113,7 +114,7 @@ impl Truth {
             clusters[self.parts[node]].push(node);
         }
         clusters.retain(|it| !it.is_empty());
-        clusters.sort_by_key(|it| std::cmp::Reverse(it.len()));
+        clusters.shared_sort_by_key(|it| std::cmp::Reverse(it.len()));
         clusters
     }
 
@@ -184,7 +185,7 @@ impl Truth {
                 surplus.push(member);
             }
         }
-        surplus.sort_by(|one, other| one.name().cmp(other.name()));
+        surplus.shared_sort_by(|one, other| one.name().cmp(other.name()));
         if missing.is_empty() && surplus.is_empty() {
             return None;
         }

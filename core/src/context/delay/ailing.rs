@@ -4,16 +4,16 @@
 //! retransmissions and searches that overload it further. The member sees trouble with all of its peers, so it tells the cluster.
 //! That makes it a leaf of the tree, and the last choice as a root, a helper or a relay.
 
-use alloc::collections::BTreeMap;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::allowance::Allowance;
 use super::records::MAX_PEERS;
 use super::{MAX_LAG_PROBES, PEER_MEMORY_PROBES, TIMEOUT_MARGIN};
 use crate::context::Cx;
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// The number of acks over which the averages are taken.
@@ -28,7 +28,7 @@ const DECLARED_PROBES: u32 = 300;
 /// If more members than one in this many are ailing, the network is to blame, and no further one declares it.
 const MEMBERS_PER_AILING: usize = 4;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Ailing {
     /// The moving sum of the percentages of troubled acks.
     trouble: u32,
@@ -39,7 +39,7 @@ pub(super) struct Ailing {
     /// When the last late ack or tick has come. Those that end one pause count once.
     late_at: Instant,
     /// The timeouts that members have asked for, including this node.
-    declared: BTreeMap<SocketAddr, Allowance>,
+    declared: SortedMap<SocketAddr, Allowance>,
     /// The delay that this node has last asked for, while its peers remember all of it.
     asked: Allowance,
 }

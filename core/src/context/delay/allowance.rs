@@ -3,7 +3,7 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::time::Instant;
 
@@ -11,7 +11,7 @@ use crate::time::Instant;
 const MEMORY_PROBES: u32 = 3;
 
 /// How long an answer may take, and until when that holds.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Saved)]
 pub(super) struct Allowance {
     until: Instant,
     delay: Duration,
@@ -36,7 +36,7 @@ impl Allowance {
 }
 
 /// A delay that two peers have shown. Others behind the same link probably share it.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Saved)]
 pub(super) struct SharedDelay {
     pub(super) allowance: Allowance,
     /// The peer that was late last, and when.

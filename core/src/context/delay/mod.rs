@@ -28,7 +28,7 @@ mod warnings;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::ailing::Ailing;
@@ -99,7 +99,7 @@ pub(crate) enum Seen {
 }
 
 /// What a node knows about late answers.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Delays {
     records: Records,
     /// When many members were last suspects at once.

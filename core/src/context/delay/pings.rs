@@ -7,7 +7,7 @@ use alloc::collections::VecDeque;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::member::Name;
 use crate::time::Instant;
@@ -16,10 +16,10 @@ use crate::time::Instant;
 const MAX_TIMED_PINGS: usize = 64;
 
 /// The latest pings, oldest first.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct TimedPings(VecDeque<TimedPing>);
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct TimedPing {
     seq: u32,
     to: SocketAddr,

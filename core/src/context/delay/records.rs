@@ -1,14 +1,14 @@
 //! What acks have shown about each late peer, and about each site.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::allowance::{Allowance, SharedDelay};
 use super::{PEER_MEMORY_PROBES, Place, TIMEOUT_MARGIN};
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// The late peers that have a record. Further ones get the normal timeouts.
@@ -18,7 +18,7 @@ pub(super) const MAX_PEERS: usize = 256;
 const MAX_SITES: usize = 32;
 
 /// The members with one `region` tag, or without any.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Site {
     region: u16,
     /// The round trip that about a third of the probes exceed.
@@ -27,10 +27,10 @@ struct Site {
     queue: SharedDelay,
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Records {
     /// The peers whose last ack was late, unless their site explained that.
-    peers: BTreeMap<SocketAddr, Allowance>,
+    peers: SortedMap<SocketAddr, Allowance>,
     sites: Vec<Site>,
     /// The longest delay that a site, or two peers, have at present. It is derived from the other fields.
     shared: Allowance,
@@ -156,7 +156,7 @@ impl Records {
     pub(super) fn reap(&mut self, now: Instant) {
         self.peers.retain(|_, peer| !peer.at(now).is_zero());
         if self.peers.is_empty() {
-            self.peers = BTreeMap::new();
+            self.peers = SortedMap::new();
         }
         self.derive_shared(now);
     }

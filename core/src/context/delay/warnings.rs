@@ -6,7 +6,7 @@
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::allowance::Allowance;
 use super::{MAX_LAG_PROBES, PEER_MEMORY_PROBES};
@@ -16,7 +16,7 @@ use crate::time::Instant;
 /// Probe intervals after a warning in which no node sends another.
 const REPEAT_PROBES: u32 = 5;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Warnings {
     pub(super) allowance: Allowance,
     latest: Option<Instant>,

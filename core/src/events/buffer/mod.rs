@@ -8,16 +8,16 @@
 //!
 //! Only events advance the clock, so a time that stays without an event was missed.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::clock::LamportTime;
 use crate::clock::window::{Refused, Window};
 use crate::membership::table::pool::ProfilePool;
+use crate::sorted::SortedMap;
 use crate::user_event::UserEvent;
 use crate::wire::message::{self, EventId};
 
@@ -31,7 +31,7 @@ pub(crate) const MAX_BYTES: usize = 1 << 20;
 const OVERHEAD: usize = 64;
 
 /// Whether the node has been in a cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 enum Contact {
     /// It has not, so it cannot miss events.
     Never,
@@ -42,13 +42,13 @@ enum Contact {
 }
 
 /// The events of recent times.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct EventBuffer {
     /// Times below its floor were delivered, were reported as missed, or predate the join.
     window: Window,
     contact: Contact,
     /// The events of each time that has any, in order.
-    by_time: BTreeMap<LamportTime, Vec<UserEvent>>,
+    by_time: SortedMap<LamportTime, Vec<UserEvent>>,
     bytes: usize,
     /// The hash of all these events; see [`digest`](Self::digest).
     digest: u64,
@@ -56,7 +56,7 @@ pub(crate) struct EventBuffer {
     missed: Vec<Range<LamportTime>>,
     /// Earlier times have an event, or have been recorded as missed.
     expired: LamportTime,
-    #[serde(skip)]
+    #[saved(skip)]
     pub(crate) pool: Option<ProfilePool>,
 }
 
@@ -66,7 +66,7 @@ impl EventBuffer {
         Self {
             window: Window::new(times),
             contact: Contact::Never,
-            by_time: BTreeMap::new(),
+            by_time: SortedMap::new(),
             bytes: 0,
             digest: 0,
             missed: Vec::new(),

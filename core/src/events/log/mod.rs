@@ -11,17 +11,18 @@ mod delta;
 #[cfg(test)]
 mod tests;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::ops::Range;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 pub(crate) use self::delta::{LogItem, seen_at};
 use crate::clock::LamportTime;
 use crate::reconcile::Entry;
 use crate::snapshot::EventCursors;
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::user_event::UserEvent;
 use crate::wire::message::ChainedEvent;
@@ -33,7 +34,7 @@ const MAX_ORIGINS: usize = 16_384;
 const EVENT_OVERHEAD: usize = 96;
 
 /// An event with its position in its origin's chain.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Saved)]
 pub(crate) struct Logged {
     pub(crate) origin: u64,
     pub(crate) previous: LamportTime,
@@ -66,7 +67,7 @@ pub(crate) enum Released {
 }
 
 /// How far one origin's chain has been followed.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Saved)]
 struct Cursor {
     /// The last event that was delivered, ignored or reported as missed.
     last: LamportTime,
@@ -77,12 +78,12 @@ struct Cursor {
 }
 
 /// An origin of which events are known to be missing.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 struct Gap {
     /// When the gap was found, or repair last made progress on it.
     since: Instant,
     /// Later events, by time.
-    held: BTreeMap<LamportTime, Logged>,
+    held: SortedMap<LamportTime, Logged>,
     /// An event that a peer knows of but does not have.
     expected: LamportTime,
     /// When that event was first seen, if a peer knows.
@@ -103,10 +104,10 @@ impl Gap {
     }
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct EventLog {
     checksum: u64,
-    cursors: BTreeMap<u64, Cursor>,
+    cursors: SortedMap<u64, Cursor>,
     /// Events before this time predate the node's membership.
     floor: LamportTime,
     /// When the floor was set. A later event below it, from a sender whose clock lags, still counts.
@@ -114,14 +115,14 @@ pub(crate) struct EventLog {
     /// Events before this time may have been delivered without a trace in the cursors, so they are
     /// reported instead.
     pub(crate) uncertain: LamportTime,
-    gaps: BTreeMap<u64, Gap>,
+    gaps: SortedMap<u64, Gap>,
     held_bytes: usize,
     /// Delivered events, oldest first.
     history: VecDeque<Logged>,
     history_bytes: usize,
     /// The limit on `history_bytes`, and separately on `held_bytes`.
     capacity: usize,
-    #[serde(skip)]
+    #[saved(skip)]
     released: Vec<Released>,
 }
 
@@ -190,7 +191,7 @@ impl EventLog {
     }
 
     /// Returns the time of each origin's last event that is accounted for.
-    pub(crate) fn save(&self) -> BTreeMap<u64, LamportTime> {
+    pub(crate) fn save(&self) -> SortedMap<u64, LamportTime> {
         self.cursors.iter().map(|(id, it)| (*id, it.last)).collect()
     }
 

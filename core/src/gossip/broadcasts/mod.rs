@@ -7,12 +7,14 @@
 #[cfg(test)]
 mod tests;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
+use crate::sorted::SortedMap;
 use crate::stats::QueueStats;
 use crate::time::Instant;
 
@@ -46,29 +48,28 @@ pub(crate) enum Offer {
     Full,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Entry<M> {
     message: M,
     transmissions: u32,
     queued: Instant,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(bound(serialize = "M: Serialize", deserialize = "M: Deserialize<'de>"))]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct Broadcasts<M: Broadcast> {
     /// A slab. The index of a removed entry can stay in its tier, so only a sweep frees it.
     entries: Vec<Option<Entry<M>>>,
     free: Vec<usize>,
     /// The indexes by number of transmissions, the newest last.
     tiers: Vec<VecDeque<usize>>,
-    by_subject: BTreeMap<M::Subject, usize>,
+    by_subject: SortedMap<M::Subject, usize>,
     len: usize,
     limit: usize,
     displaced: u64,
     /// A reusable list of the entries offered to a packet, and whether each was packed.
-    #[serde(skip)]
+    #[saved(skip)]
     offered: Vec<(usize, bool)>,
-    #[serde(skip)]
+    #[saved(skip)]
     finished: Vec<M::Subject>,
 }
 
@@ -79,7 +80,7 @@ impl<M: Broadcast> Broadcasts<M> {
             entries: Vec::new(),
             free: Vec::new(),
             tiers: Vec::new(),
-            by_subject: BTreeMap::new(),
+            by_subject: SortedMap::new(),
             len: 0,
             limit,
             displaced: 0,

@@ -20,7 +20,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::accuser::Accuser;
 use super::scaling::{Scale, suspicion_timeouts};
@@ -28,7 +28,7 @@ use crate::config::Config;
 use crate::time::{Instant, nanos};
 
 /// A member's time to refute. Independent confirmations shorten it.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(crate) struct Suspicion {
     deadline: Instant,
     stage: Stage,
@@ -49,7 +49,7 @@ pub(crate) struct Suspicion {
 /// How far this node is in verifying a suspicion with a round of pings.
 ///
 /// `isolated` is true if no other member was in trouble during the round.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 pub(crate) enum Stage {
     /// Waits for the early round, which ends just after `refusal_timeout`.
     New,

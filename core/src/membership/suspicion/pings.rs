@@ -2,7 +2,7 @@
 
 use alloc::collections::VecDeque;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::round_time;
 use crate::context::Cx;
@@ -17,7 +17,7 @@ pub(super) const MAX_PINGS: usize = 32;
 /// The latest failed probes whose ack is still recognised.
 const MAX_FAILED_PROBES: usize = 4;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Pings {
     /// Oldest first.
     sent: VecDeque<SentPing>,
@@ -28,7 +28,7 @@ pub(crate) struct Pings {
     pub(super) refusals: VecDeque<(Slot, Instant)>,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct SentPing {
     at: Instant,
     seq: u32,

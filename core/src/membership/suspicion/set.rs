@@ -1,21 +1,21 @@
 //! The suspicions that this node times, by member and by deadline.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::Suspicion;
 use super::accuser::Accuser;
 use crate::config::Config;
 use crate::member::Slot;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Suspicions {
-    by_member: BTreeMap<Slot, Suspicion>,
+    by_member: SortedMap<Slot, Suspicion>,
     /// The end of each suspicion's current stage.
-    by_wake: BTreeSet<(Instant, Slot)>,
+    by_wake: SortedSet<(Instant, Slot)>,
 }
 
 impl Suspicions {
@@ -92,6 +92,7 @@ mod tests {
     use super::*;
     use crate::membership::scaling::Scale;
     use crate::membership::suspicion::Stage;
+    use alloc::collections::BTreeMap;
 
     proptest! {
         /// Compares with a map that is scanned for the earliest deadline.

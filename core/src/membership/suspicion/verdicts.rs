@@ -11,7 +11,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::accuser::Accuser;
 use super::round_time;
@@ -27,18 +27,18 @@ use crate::time::Instant;
 const FEW_VERDICTS: usize = 8;
 
 /// A suspect whose time is up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 pub(crate) struct Verdict {
     pub(crate) slot: Slot,
     pub(crate) incarnation: u32,
 }
 
 /// The rounds in progress.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Rounds(VecDeque<Round>);
 
 /// The verification of the verdicts of one batch.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 struct Round {
     /// The sender of the batch.
     by: Name,

@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use super::Table;
 use super::prefetch::read_ahead;
@@ -25,7 +25,7 @@ const NO_TIME: u32 = u32::MAX;
 
 /// The times by slot. They are in one piece of memory, because every node of a simulation has its own, and
 /// each pointer to follow would be a cache miss.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 pub(super) enum Ages {
     /// Sorted by slot.
     Few(Vec<(Slot, u32)>),

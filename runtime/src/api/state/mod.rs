@@ -126,6 +126,8 @@ impl StateSnapshot {
     }
 
     /// Returns the [newest](Self::newest) value of every key.
+    // Inline, so that only a program that calls it compiles this type of map.
+    #[inline]
     #[must_use]
     pub fn all_newest(&self) -> BTreeMap<&str, ClusterValue<'_>> {
         let mut newest: BTreeMap<_, _> = self.cluster.iter().collect();

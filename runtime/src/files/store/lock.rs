@@ -7,6 +7,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use serf_core::sorted::SharedSort as _;
 use tracing::{debug, warn};
 
 use crate::files::replace::{private, resolve, with_suffix};
@@ -29,7 +30,7 @@ impl LockFile {
         let mut paths = stores
             .map(|it| with_suffix(&resolve(&it), ".lock"))
             .to_vec();
-        paths.sort();
+        paths.shared_sort();
         paths.dedup();
         let unlocked = |path| Self { path, held: None };
         paths.into_iter().map(unlocked).collect()

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use serf_core::sorted::SharedSort as _;
 use serf_core::{Event, MemberEventKind, Name};
 
 use super::clocks::Clocks;
@@ -106,11 +107,11 @@ impl Evidence {
                 all.add_deliveries(source, &sources);
             }
         }
-        all.contacts.sort_by(|a, b| a.at.total_cmp(&b.at));
-        all.suspicions.sort_by(|a, b| a.at.total_cmp(&b.at));
-        all.refutations.sort_by(|a, b| a.0.total_cmp(&b.0));
+        all.contacts.shared_sort_by(|a, b| a.at.total_cmp(&b.at));
+        all.suspicions.shared_sort_by(|a, b| a.at.total_cmp(&b.at));
+        all.refutations.shared_sort_by(|a, b| a.0.total_cmp(&b.0));
         all.verdicts
-            .sort_by(|a, b| a.suspected.total_cmp(&b.suspected));
+            .shared_sort_by(|a, b| a.suspected.total_cmp(&b.suspected));
         all
     }
 

@@ -1,7 +1,6 @@
 //! A receiver with a full queue makes senders wait or fail, and loses nothing.
 
-use std::collections::BTreeMap;
-
+use serf_core::sorted::SortedMap;
 use serf_core::{CommandId, Event, Instant, StreamFailure};
 
 use crate::check::{Check, Observation, Phase, Tally, Verdict, What};
@@ -20,7 +19,7 @@ use crate::world::World;
 #[derive(Debug, Clone, Default)]
 pub struct Backpressure {
     /// When each message was sent, by sending node and command.
-    in_flight: BTreeMap<(usize, CommandId), Instant>,
+    in_flight: SortedMap<(usize, CommandId), Instant>,
     refused: u64,
 }
 

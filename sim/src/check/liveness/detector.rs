@@ -1,8 +1,8 @@
 //! The failure detector's timeouts, confirmations and health score follow Lifeguard.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serf_core::sorted::SortedMap;
 use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, Node, Params};
 
 use super::lone_failure::{LoneFailure, timeout};
@@ -28,7 +28,7 @@ const MAX_PINGS: u64 = 32;
 #[derive(Debug, Clone, Default)]
 pub struct Suspicions {
     /// By observer, suspect and incarnation.
-    open: BTreeMap<(usize, Name, u32), OpenSuspicion>,
+    open: SortedMap<(usize, Name, u32), OpenSuspicion>,
     /// By node: the local start of the current round, the pings before it, and all pings.
     rounds: [(Instant, u64, u64); FOLLOWED_NODES],
     lone: LoneFailure,
@@ -173,7 +173,7 @@ const NACK_SINCE: u8 = 4;
 ///   all nacks arrive. Other nodes confirm the suspicion before its maximum timeout.
 #[derive(Debug, Clone, Default)]
 pub struct Lifeguard {
-    probers: BTreeMap<usize, Prober>,
+    probers: SortedMap<usize, Prober>,
     lone: LoneFailure,
     blamed_probes: u64,
 }

@@ -1,8 +1,8 @@
 //! Member lists converge after the last fault, and repair leaves no difference behind.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serf_core::sorted::SortedMap;
 use serf_core::{Instant, Member, Node, Status};
 
 use crate::check::{Check, Tally, Verdict};
@@ -17,7 +17,7 @@ use crate::world::{Duty, Truth, World};
 #[derive(Debug, Clone, Default)]
 pub struct Agreement {
     bound: Option<Duration>,
-    wrong_since: BTreeMap<usize, Instant>,
+    wrong_since: SortedMap<usize, Instant>,
     comparisons: u64,
 }
 
@@ -127,7 +127,7 @@ impl Check for Differences {
             let (digest, since) = *self.digests.get(index).filter(|it| it.0 != 0)?;
             (since + bound < world.now()).then_some((digest, (index, node)))
         });
-        let views: BTreeMap<_, _> = unchanged.collect();
+        let views: SortedMap<_, _> = unchanged.collect();
         for &(one, ahead) in views.values().take(MAX_VIEWS) {
             for &(other, behind) in views.values().take(MAX_VIEWS).filter(|it| it.0 != one) {
                 if world.lists_alive(one, other)

@@ -1,8 +1,8 @@
 //! Follows all work of one kind to its deadline, and keeps the account of it.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Answer, CommandError, Event, Instant, Name, StateScope};
 
 use super::work::{Key, Work};
@@ -26,8 +26,8 @@ pub(crate) struct Book {
     /// What its obligations count as, unless it only measures.
     duty: Option<Duty>,
     /// The work that some node owes, by serial number. That is also the order of the deadlines.
-    open: BTreeMap<u64, Work>,
-    by_key: BTreeSet<(Key, u64)>,
+    open: SortedMap<u64, Work>,
+    by_key: SortedSet<(Key, u64)>,
     writes: Writes,
     /// The deadline, the serial number and the node of the violation in the account.
     first_missed: Option<(Instant, u64, usize)>,
@@ -56,8 +56,8 @@ impl Book {
             kind,
             bound,
             duty,
-            open: BTreeMap::new(),
-            by_key: BTreeSet::new(),
+            open: SortedMap::new(),
+            by_key: SortedSet::new(),
             writes: Writes::default(),
             first_missed: None,
             sent: 0,

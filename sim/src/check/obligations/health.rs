@@ -1,9 +1,9 @@
 //! Which nodes were healthy, and which paths were good, judged by the delay and loss that they really had.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serf_core::Instant;
+use serf_core::sorted::SortedMap;
 
 use super::{Claim, History, Standing, Terms};
 use crate::check::{Observation, Settles, What};
@@ -33,7 +33,7 @@ pub(super) struct Health {
     except: NodeSet,
     networks: History<Network>,
     /// When each node last had a narrow uplink, a NAT, a drifting clock or a full queue.
-    impaired: BTreeMap<usize, Instant>,
+    impaired: SortedMap<usize, Instant>,
 }
 
 impl Health {
@@ -41,7 +41,7 @@ impl Health {
         Self {
             except,
             networks: History::new(HORIZON),
-            impaired: BTreeMap::new(),
+            impaired: SortedMap::new(),
         }
     }
 

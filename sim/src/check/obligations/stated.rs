@@ -8,10 +8,10 @@
 //!
 //! Nothing else counts: neither loss, latency, load, a fault of a third node, nor a report of the loss.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serf_core::Instant;
+use serf_core::sorted::SortedMap;
 
 use super::{Claim, History, Standing, Terms};
 use crate::check::{Graph, Observation, Operation, What, WorkKind};
@@ -32,7 +32,7 @@ pub(crate) struct Stated {
     /// When a node has stopped or started, if the graph does not show that yet.
     stale_since: Option<Instant>,
     /// When each node last began to leave.
-    leaves: BTreeMap<usize, Instant>,
+    leaves: SortedMap<usize, Instant>,
 }
 
 impl Stated {
@@ -42,7 +42,7 @@ impl Stated {
             except,
             paths: History::new(longest.max(LONGEST_PROBE).saturating_mul(BOUNDS_REMEMBERED)),
             stale_since: Some(Instant::ZERO),
-            leaves: BTreeMap::new(),
+            leaves: SortedMap::new(),
         }
     }
 

@@ -1,9 +1,9 @@
 //! A wrong wall clock is reported, and cannot make a cluster key unwritable.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
+use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Event, Instant, StateScope};
 
 use super::cluster_keys::copy_at;
@@ -33,11 +33,11 @@ const ROUNDING: Duration = Duration::from_secs(1);
 /// a `wall_clock` fault enable this check.
 #[derive(Debug, Clone, Default)]
 pub struct ClockSkew {
-    keys: BTreeMap<String, Key>,
+    keys: SortedMap<String, Key>,
     /// The highest wall time of any write.
     latest_wall_time: Duration,
     /// The local time of each node's last report.
-    reported: BTreeMap<usize, Instant>,
+    reported: SortedMap<usize, Instant>,
     /// Whether the acting node's copy has changed. Its report follows before it waits.
     changed: bool,
     reports: u64,
@@ -47,17 +47,17 @@ pub struct ClockSkew {
 #[derive(Debug, Clone, Default)]
 struct Key {
     /// The wall time at which each value was written, or `None` if it was written twice.
-    written: BTreeMap<String, Option<Duration>>,
+    written: SortedMap<String, Option<Duration>>,
     /// The values that were more than a minute ahead of some node's clock when they were written or replaced.
-    ahead: BTreeSet<String>,
+    ahead: SortedSet<String>,
     /// The value of the latest write.
     latest: Option<String>,
     /// Whether a node has written the key without showing the latest write.
     has_concurrent_writes: bool,
     /// The offsets of the writers' wrong clocks.
-    offsets: BTreeSet<i64>,
+    offsets: SortedSet<i64>,
     /// By node: the value that it shows, and those that it has shown.
-    shown: BTreeMap<usize, (Option<String>, BTreeSet<String>)>,
+    shown: SortedMap<usize, (Option<String>, SortedSet<String>)>,
 }
 
 impl ClockSkew {
@@ -116,7 +116,7 @@ impl Check for ClockSkew {
                 let leads = clocks.any(|it| it + MAX_SKEW < wall_time);
                 let is_wrong = u128::from(host.wall_offset.unsigned_abs()) > MAX_SKEW.as_millis();
                 let writes = batch.iter().filter(|it| it.2.is_none());
-                for (key, text) in BTreeMap::from_iter(writes.map(|it| (it.0, it.1))) {
+                for (key, text) in SortedMap::from_iter(writes.map(|it| (it.0, it.1))) {
                     if copy_at(seen.world, node).get(key) != text {
                         bail!("node {node}'s write of {key} had no effect there");
                     }

@@ -1,7 +1,6 @@
 //! Compares the outcome of a leave with what the other nodes know.
 
-use std::collections::BTreeMap;
-
+use serf_core::sorted::SortedMap;
 use serf_core::{Node, Status};
 
 use crate::check::{Check, Observation, Operation, Tally, Verdict, What};
@@ -13,7 +12,7 @@ use crate::world::World;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Departures {
     /// The other processes when each leave began.
-    witnesses: BTreeMap<usize, Vec<Process>>,
+    witnesses: SortedMap<usize, Vec<Process>>,
     judged: u64,
 }
 

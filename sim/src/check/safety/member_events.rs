@@ -1,7 +1,6 @@
 //! Member events describe every change of a node's member list.
 
-use std::collections::BTreeMap;
-
+use serf_core::sorted::SortedMap;
 use serf_core::{
     Cause, Event, Instant, Member, MemberEvent, MemberEventKind as Kind, Name, Node, Status,
 };
@@ -20,9 +19,9 @@ const FOLLOWED_NODES: usize = 16;
 #[derive(Debug, Clone, Default)]
 pub struct MemberEvents {
     /// By node; `None` until the node first waits.
-    lists: [Option<BTreeMap<Name, Member>>; FOLLOWED_NODES],
+    lists: [Option<SortedMap<Name, Member>>; FOLLOWED_NODES],
     /// By node and member: the local time at which it failed or left, and which it did.
-    gone_since: BTreeMap<(usize, Name), (Instant, Status)>,
+    gone_since: SortedMap<(usize, Name), (Instant, Status)>,
     events: u64,
     reaped: u64,
 }
@@ -35,7 +34,7 @@ fn status(member: &Member) -> Status {
     }
 }
 
-fn apply(list: &mut BTreeMap<Name, Member>, event: &MemberEvent) -> Verdict {
+fn apply(list: &mut SortedMap<Name, Member>, event: &MemberEvent) -> Verdict {
     use Status::*;
 
     let name = event.member.name();
@@ -56,7 +55,7 @@ fn apply(list: &mut BTreeMap<Name, Member>, event: &MemberEvent) -> Verdict {
     }
 }
 
-fn compare(list: &BTreeMap<Name, Member>, node: &Node) -> Verdict {
+fn compare(list: &SortedMap<Name, Member>, node: &Node) -> Verdict {
     for member in node.members() {
         let matches = |copy: &Member| {
             // The profile of a member from a snapshot is completed without an event.
@@ -164,7 +163,7 @@ mod tests {
             member: node.local(),
             cause: Cause::Announced,
         };
-        let mut list = BTreeMap::new();
+        let mut list = SortedMap::new();
         assert!(compare(&list, node).is_err());
         assert_eq!(apply(&mut list, &join), Ok(()));
         assert_eq!(compare(&list, node), Ok(()));

@@ -1,7 +1,6 @@
 //! Compares the direct messages that arrive with those that were sent.
 
-use std::collections::BTreeMap;
-
+use serf_core::sorted::SortedMap;
 use serf_core::{CommandId, Event};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
@@ -12,9 +11,9 @@ use crate::check::{Check, Observation, Tally, Verdict, What};
 /// Scenarios with `message` work enable this check.
 #[derive(Debug, Clone, Default)]
 pub struct Messages {
-    by_content: BTreeMap<Content, Counts>,
+    by_content: SortedMap<Content, Counts>,
     /// By sending node, its start count and command.
-    in_flight: BTreeMap<((usize, u64), CommandId), Content>,
+    in_flight: SortedMap<((usize, u64), CommandId), Content>,
 }
 
 /// The sender's name, the receiver's name and the payload.
@@ -25,7 +24,7 @@ struct Counts {
     sent: u64,
     acknowledged: u64,
     /// By receiving node and its start count.
-    delivered: BTreeMap<(usize, u64), u64>,
+    delivered: SortedMap<(usize, u64), u64>,
 }
 
 impl Check for Messages {

@@ -1,8 +1,9 @@
 //! Each member answers a query at most once, and optionally by a deadline.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Answer, Instant, Name, QueryKey, QueryParams};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
@@ -18,9 +19,9 @@ use crate::world::{Duty, Excuse, Symptom, World};
 pub struct Queries {
     within: Option<Duration>,
     /// By requester and key.
-    sent: BTreeMap<(usize, QueryKey), Query>,
+    sent: SortedMap<(usize, QueryKey), Query>,
     /// All names that nodes ever had.
-    names: BTreeSet<Name>,
+    names: SortedSet<Name>,
     /// Queries before their deadline, oldest first.
     pending: VecDeque<(usize, QueryKey)>,
     answers: u64,
@@ -33,9 +34,9 @@ struct Query {
     at: Instant,
     name: String,
     params: QueryParams,
-    acked: BTreeSet<Name>,
+    acked: SortedSet<Name>,
     /// When each member first responded.
-    responded: BTreeMap<Name, Instant>,
+    responded: SortedMap<Name, Instant>,
 }
 
 impl Query {
@@ -134,7 +135,7 @@ impl Check for Queries {
             }
             let responses = query.responded.iter();
             let took = responses.map(|(name, it)| (name, it.since(*at)));
-            let in_time: BTreeMap<_, _> = took.filter(|it| it.1 <= bound).collect();
+            let in_time: SortedMap<_, _> = took.filter(|it| it.1 <= bound).collect();
             for node in world.running().filter(bound_by) {
                 let peer = world.name(node);
                 let acked = !query.params.request_ack || query.acked.contains(peer);

@@ -1,8 +1,9 @@
 //! Whether a member was reachable throughout the time before it was declared failed.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use serf_core::sorted::SortedMap;
 use serf_core::{Event, Instant, Wire};
 
 use crate::check::{NetworkChange, Observation, Operation, What};
@@ -18,11 +19,11 @@ pub(super) struct Reachability {
     /// Each state of the network with its start, oldest first.
     history: VecDeque<(Instant, Network)>,
     /// When each node's health or keys last changed.
-    changed: BTreeMap<usize, Instant>,
+    changed: SortedMap<usize, Instant>,
     /// Nodes that have had a narrow uplink, whose queue outlasts the fault.
     narrowed: BTreeSet<usize>,
     /// Results of `majority_since` since the last operation, by member and the size of its cluster.
-    majorities: BTreeMap<(usize, u32), Instant>,
+    majorities: SortedMap<(usize, u32), Instant>,
 }
 
 impl Reachability {

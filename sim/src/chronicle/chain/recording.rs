@@ -1,7 +1,8 @@
 //! The check that records the packets of one symptom, and what became of each.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use serf_core::sorted::SortedMap;
 use serf_core::{Answer, Event, MemberEventKind};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -41,11 +42,11 @@ pub(crate) struct Recording {
     /// When the event or the query was sent.
     pub(super) began: f64,
     /// When each node delivered it.
-    pub(super) delivered: BTreeMap<usize, f64>,
+    pub(super) delivered: SortedMap<usize, f64>,
     /// When the event was delivered, the response received, or the member marked as failed.
     pub(super) ended: Option<f64>,
     /// The first node that suspected the member at each incarnation, and when.
-    suspicions: BTreeMap<u32, (usize, f64)>,
+    suspicions: SortedMap<u32, (usize, f64)>,
     /// The one of them that led to the failure.
     pub(super) suspicion: Option<(usize, f64)>,
     /// What the nodes of the symptom did: refutations, a report of the loss, or the end of a query.
@@ -53,7 +54,7 @@ pub(crate) struct Recording {
     /// The crashes and pauses of all nodes.
     pub(super) stops: Vec<Step>,
     /// The datagrams in flight, by sender, receiver and hash.
-    in_flight: BTreeMap<(usize, usize, u64), VecDeque<usize>>,
+    in_flight: SortedMap<(usize, usize, u64), VecDeque<usize>>,
     /// The key of the last datagram in `in_flight`.
     last_sent: (usize, usize, u64),
     handled: Option<Handled>,
@@ -67,13 +68,13 @@ impl Recording {
             relevance: Relevance::new(symptom),
             packets: Vec::new(),
             began: 0.0,
-            delivered: BTreeMap::new(),
+            delivered: SortedMap::new(),
             ended: None,
-            suspicions: BTreeMap::new(),
+            suspicions: SortedMap::new(),
             suspicion: None,
             notes: Vec::new(),
             stops: Vec::new(),
-            in_flight: BTreeMap::new(),
+            in_flight: SortedMap::new(),
             last_sent: (0, 0, 0),
             handled: None,
         }

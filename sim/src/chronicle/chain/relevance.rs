@@ -1,8 +1,7 @@
 //! Decides whether the content of a packet concerns a symptom, and in which role.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use serf_core::message::Message;
+use serf_core::sorted::{SortedMap, SortedSet};
 
 use super::dissect::{Content, Route, covers, name_hash};
 use crate::world::{Symptom, World};
@@ -41,11 +40,11 @@ pub(super) struct Relevance {
     /// The bytes with which it begins in the native format. They reveal it inside any message.
     signature: Vec<u8>,
     /// The hashes of the fragmented payloads that contain it.
-    fragmented: BTreeSet<u64>,
+    fragmented: SortedSet<u64>,
     /// The node on whose behalf a probe runs, by sender and sequence number.
-    probes: BTreeMap<(usize, u32), usize>,
+    probes: SortedMap<(usize, u32), usize>,
     /// The node that has last asked each helper for a probe.
-    helpers: BTreeMap<usize, usize>,
+    helpers: SortedMap<usize, usize>,
 }
 
 impl Relevance {
@@ -54,9 +53,9 @@ impl Relevance {
             symptom,
             name: None,
             signature: Vec::new(),
-            fragmented: BTreeSet::new(),
-            probes: BTreeMap::new(),
-            helpers: BTreeMap::new(),
+            fragmented: SortedSet::new(),
+            probes: SortedMap::new(),
+            helpers: SortedMap::new(),
         }
     }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use serf_core::sorted::SharedSort as _;
+
 use super::evidence::{Evidence, convergence, listed};
 use crate::Failure;
 use crate::hosts::State;
@@ -26,7 +28,7 @@ impl Model {
             it.iter()
                 .any(|&node| world.hosts[node].disturbed + JOINING <= world.now())
         });
-        groups.sort();
+        groups.shared_sort();
         let network = Truth::of(world);
         let firsts = Vec::from_iter(groups.iter().map(|it| it[0]));
         let connects = |one, other| one != other && network.connects(one, other);

@@ -1,5 +1,7 @@
 //! The verdict on a run. Each expectation has its own, and the earliest violation is the failure of the run.
 
+use serf_core::sorted::SharedSort as _;
+
 use super::evidence::Evidence;
 use crate::check::{Finding, Violation};
 use crate::scenario::format::model::Model;
@@ -112,7 +114,7 @@ fn violations(world: &World, all: &[Evidence]) -> Option<Failure> {
         .iter()
         .filter_map(|one| Some((&one.expected, one.account.violation.as_ref()?)));
     let mut violations = Vec::from_iter(violations);
-    violations.sort_by_key(|(_, violation)| violation.at);
+    violations.shared_sort_by_key(|(_, violation)| violation.at);
     let ((expected, first), later) = violations.split_first()?;
     let mut found = first.found.clone();
     for (

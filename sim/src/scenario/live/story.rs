@@ -1,5 +1,7 @@
 //! Describes in sentences what has happened to one node of a live run.
 
+use serf_core::sorted::SharedSort as _;
+
 use super::Live;
 use crate::chronicle::{Hop, Ripples, UpdateKind};
 
@@ -41,7 +43,7 @@ impl Live {
                 }
             }
         }
-        lines.sort_by(|one, other| one.0.total_cmp(&other.0));
+        lines.shared_sort_by(|one, other| one.0.total_cmp(&other.0));
         lines
     }
 

@@ -7,10 +7,12 @@
 
 mod connections;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use self::connections::Connections;
+use serf_core::sorted::SortedMap;
+
 use super::World;
 use super::hosting::Process;
 use crate::engine::event::Occurrence;
@@ -100,7 +102,7 @@ pub struct Sent {
 pub(super) struct OwnSockets {
     connections: Connections,
     /// The datagrams in flight, each with its sender and its receiver.
-    parcels: BTreeMap<u64, ((usize, usize), Packet)>,
+    parcels: SortedMap<u64, ((usize, usize), Packet)>,
     next_parcel: u64,
     arrived: VecDeque<(usize, Packet)>,
 }

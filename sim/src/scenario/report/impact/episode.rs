@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serf_core::sorted::SharedSort as _;
+
 use crate::scenario::format::fault::Fault;
 use crate::scenario::format::model::Model;
 use crate::scenario::format::parse::selector::Census;
@@ -22,7 +24,7 @@ impl Episode {
     /// Returns the episodes of a run, in order.
     pub(super) fn all(model: &Model, seed: u64) -> Vec<Self> {
         let mut faults = Vec::from_iter(model.faults.iter().filter(|fault| fault.divides()));
-        faults.sort_by_key(|fault| fault.at);
+        faults.shared_sort_by_key(|fault| fault.at);
         let end = |fault: &Fault| fault.end(model.cluster.nodes).unwrap_or(Duration::MAX);
         let mut episodes = Vec::new();
         let mut faults = faults.into_iter().peekable();
@@ -57,7 +59,7 @@ fn sides(model: &Model, faults: &[&Fault], seed: u64) -> Vec<(String, Vec<usize>
         alike.entry(memberships.collect()).or_default().push(node);
     }
     let mut sides = Vec::from_iter(alike.into_values());
-    sides.sort();
+    sides.shared_sort();
     let census = model.census();
     let named = |nodes: Vec<usize>| {
         let written = as_written(model, faults, &nodes);
