@@ -18,7 +18,7 @@ use alloc::boxed::Box;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::delay::Delays;
 use self::dest::Dest;
@@ -38,7 +38,7 @@ use crate::time::Instant;
 pub(crate) const GAP_TIMEOUT_PROBES: u32 = 10;
 
 /// The phase of a node's life cycle.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 pub(crate) enum Phase {
     Running,
     Leaving,
@@ -46,7 +46,7 @@ pub(crate) enum Phase {
 }
 
 /// The context of a part. The fields that every input touches come first in memory.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C)]
 pub(crate) struct Cx {
     /// The time of the current input. It never decreases.

@@ -36,7 +36,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::batch::Batcher;
@@ -85,10 +85,10 @@ use crate::wire::seal::PACKET_OVERHEAD;
 ///
 /// Fields are laid out so that frequently used state shares cache lines, because cache misses
 /// dominate in simulations of thousands of nodes.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C, align(64))]
 pub struct Node {
-    #[serde(skip)]
+    #[saved(skip)]
     tape: Tape,
     states: States,
     /// `None` if there is no admission rule.
