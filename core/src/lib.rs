@@ -139,6 +139,7 @@ mod intent;
 pub mod journal;
 pub mod keyring;
 mod kv;
+mod leave;
 mod legacy;
 mod limits;
 mod member;
@@ -158,6 +159,12 @@ mod repair;
 mod rng;
 mod secret;
 pub mod snapshot;
+#[cfg(feature = "internal")]
+pub mod sorted;
+#[cfg(not(feature = "internal"))]
+#[allow(dead_code, unreachable_pub, reason = "our other crates use it too")]
+mod sorted;
+mod spread;
 mod stats;
 mod status;
 pub mod tags;

@@ -1,12 +1,20 @@
-//! Passes the payloads that arrive over [links](crate::broadcast) to the parts whose data they carry.
+//! Passes the payloads that arrive over [links](crate::broadcast) to the parts whose data they carry, and
+//! applies what [repair](crate::repair) has fetched.
 
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
 use crate::batch::SMALL_CLUSTER;
+use crate::events::Past;
 use crate::keyring::report::KeyOperation;
-use crate::wire::message::{Class, Fragment, Hop, Message, Payload, RawName, SerfMessage};
+use crate::membership::Members;
+use crate::membership::table::record::Record;
+use crate::wire::message::{
+    Checksums, Class, Fragment, Hop, Message, Payload, RawName, RepairMessage, SerfMessage,
+    StateDelta, Topic,
+};
+use crate::wire::native::Items;
 
 impl Node {
     #[inline(never)]
@@ -54,7 +62,7 @@ impl Node {
             let name = self.cx.name.clone();
             let millis = delay.as_millis().try_into().unwrap_or(u32::MAX);
             let payload = payload((&name).into(), millis, self.cx.take_seq());
-            self.send_to_all(&payload);
+            self.spreader().send_to_all(&payload);
         }
     }
 
@@ -75,10 +83,13 @@ impl Node {
         };
         match Payload::decode(&whole) {
             Some(Payload::Direct(message, kind)) => {
-                if self.on_linked_message(&message, kind, ack_to) {
-                    self.broadcast
-                        .acks
-                        .on_reassembled(fragment.hash, message.id);
+                let Self { cx, members, .. } = self;
+                let links = &mut self.broadcast;
+                if self
+                    .direct
+                    .on_linked_message(&message, kind, ack_to, members, links, cx)
+                {
+                    links.acks.on_reassembled(fragment.hash, message.id);
                 }
             }
             payload => self.on_payload(payload, source, None),
@@ -100,11 +111,12 @@ impl Node {
         match payload {
             Some(Payload::Event(chained, sender)) => {
                 events.on_chained_event(&chained, sender, Some(0), cx);
-                self.deliver_events();
+                self.spreader().deliver_events();
             }
             Some(Payload::GossipedEvent(event)) => {
                 if events.on_gossiped_event(&event, cx).is_some() {
-                    self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event)));
+                    self.spreader()
+                        .forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event)));
                 }
             }
             Some(Payload::Query(query)) if KeyOperation::is_asked_by(query.name) => {
@@ -114,22 +126,25 @@ impl Node {
                 // A legacy member's gossip can bring the query first, and that copy is not forwarded.
                 self.on_query(&query);
                 if self.queries.buffer.contains(query.key()) {
-                    self.forward_to_legacy(&Message::Serf(SerfMessage::Query(query)));
+                    self.spreader()
+                        .forward_to_legacy(&Message::Serf(SerfMessage::Query(query)));
                 }
             }
             Some(Payload::Response(response)) => self.query_handler().on_response(&response),
-            Some(Payload::State(delta)) => self.on_state(&delta, false),
+            Some(Payload::State(delta)) => self.spreader().on_state(&delta, false),
             Some(Payload::ClusterKeys { from, changes }) => {
                 if self.admission.is_none() || members.named(from).is_some() {
                     self.states.apply_cluster(changes, Some(from), members, cx);
-                    self.flush_state();
+                    self.spreader().flush_state();
                 }
             }
             Some(Payload::Batch(batch)) => self.on_batch(&batch, source),
             Some(Payload::Tags(alive)) => self.on_tags(&alive),
             Some(Payload::Repair(message)) => self.on_repair(&message),
             Some(Payload::Direct(message, kind)) => {
-                self.on_linked_message(&message, kind, ack_to);
+                let links = &mut self.broadcast;
+                self.direct
+                    .on_linked_message(&message, kind, ack_to, members, links, cx);
             }
             Some(Payload::LagWarning { from, millis, .. }) => {
                 if cx.batches && members.named(from).is_some() {
@@ -151,6 +166,61 @@ impl Node {
             }
             Some(Payload::Fragment(_) | Payload::BatchFragment(_)) | None => {
                 cx.counters.skipped_unknown += 1
+            }
+        }
+    }
+
+    /// Sends a summary of each topic that differs. `peer` looks the member up, which is seldom needed.
+    /// Returns true if the members differ.
+    #[inline]
+    pub(super) fn on_checksums(
+        &mut self,
+        theirs: Checksums,
+        peer: impl Fn(&Members) -> Option<&Record>,
+    ) -> bool {
+        let Some(topics) = self.repair_handler().compare(theirs, &peer) else {
+            return false;
+        };
+        let mut members_differ = false;
+        for topic in topics {
+            members_differ |= topic == Topic::Members;
+            self.repair_handler().offer(topic, &peer);
+        }
+        members_differ
+    }
+
+    fn on_repair(&mut self, message: &RepairMessage<'_>) {
+        if let Some(fetched) = self.repair_handler().on_message(message) {
+            self.apply_delta(fetched.topic, fetched.delta);
+            self.repair_handler().on_applied(&fetched);
+        }
+    }
+
+    fn apply_delta(&mut self, topic: Topic, delta: &[u8]) {
+        match topic {
+            Topic::Members => {
+                let (entries, source) = self.repair_handler().read_members(delta);
+                self.merge_entries(
+                    entries.into_iter().map(Ok),
+                    source,
+                    |_, _| false,
+                    |_, ()| (),
+                );
+            }
+            Topic::Events => {
+                self.events.apply_log(delta, Past::default(), &mut self.cx);
+                self.spreader().deliver_events();
+            }
+            Topic::State => {
+                for delta in Items::<StateDelta<'_>>::new(delta).flatten() {
+                    self.spreader().on_state(&delta, false);
+                }
+            }
+            Topic::GossipedEvents => self.events.apply_gossiped(delta, &mut self.cx),
+            Topic::ClusterKeys => {
+                self.states
+                    .apply_cluster(delta, None, &self.members, &mut self.cx);
+                self.spreader().flush_state();
             }
         }
     }

@@ -4,7 +4,6 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
-use crate::action::{StreamFailure, StreamId};
 use crate::context::Phase;
 use crate::context::timers::Timer;
 use crate::event::Cause;
@@ -86,7 +85,7 @@ impl Node {
             Timer::LargeEvent => self.legacy.gateway.sync(members, streams, cx),
             Timer::Link => {
                 self.expire_links();
-                self.flush_state();
+                self.spreader().flush_state();
             }
             Timer::Ack => self.broadcast.acks.release(cx),
             Timer::Path => self.paths.on_timer(members, cx),
@@ -96,7 +95,7 @@ impl Node {
             }
             Timer::Census => self.advance_census(),
             Timer::Gap => self.repair_gaps(),
-            Timer::CatchUp => self.catch_up(),
+            Timer::CatchUp => self.repair_handler().catch_up(),
             Timer::Depart => self.advance_departure(),
             Timer::Stop => self.stop(),
         }
@@ -128,8 +127,22 @@ impl Node {
         }
         while let Some(expiry) = self.members.expire_suspicion(&mut self.cx) {
             match expiry {
-                Expiry::Verdict(verdict) => self.send_verdict(verdict),
+                Expiry::Verdict(verdict) => {
+                    let health = self.detector.health();
+                    self.batcher
+                        .send_verdict(verdict, health, &mut self.members, &mut self.cx);
+                }
                 Expiry::Failed(change, source) => self.changed(change, source),
+            }
+        }
+    }
+
+    /// Marks the suspects as failed that have not answered in their last round.
+    fn expire_rounds(&mut self) {
+        while let Some(verified) = self.members.expire_round(&mut self.cx) {
+            for verdict in verified.verdicts {
+                let change = self.members.accept(verdict, &verified.terms, &mut self.cx);
+                self.changed(change, Source::Cluster);
             }
         }
     }
@@ -260,24 +273,32 @@ impl Node {
         }
     }
 
+    /// Retransmits on the links, and looks for paths to silent peers.
+    fn expire_links(&mut self) {
+        let Self { cx, members, .. } = self;
+        for silent in self.broadcast.on_timer(members, cx) {
+            if self
+                .paths
+                .on_missed_ack(silent.addr, silent.timeouts, members, cx)
+                && let Some(slot) = self.broadcast.slot_of(silent.id, silent.position, members)
+            {
+                self.paths.on_link_timeout(slot, members, cx);
+            }
+        }
+    }
+
+    /// Gives up old gaps, delivers the events behind them, and asks a peer for the other gaps.
+    fn repair_gaps(&mut self) {
+        let timeout = self.repair_handler().give_up_gaps();
+        self.spreader().deliver_events();
+        self.repair_handler().request_gaps(timeout);
+    }
+
     fn expire_queries(&mut self) {
         let now = self.cx.now;
         let name_lost = self.query_handler().end_queries_due(now);
         if name_lost {
             self.stop();
         }
-    }
-
-    fn expire_streams(&mut self) {
-        while let Some(late) = self.transport.streams.late(&self.cx) {
-            self.time_out_stream(late);
-        }
-    }
-
-    pub(super) fn time_out_stream(&mut self, id: StreamId) {
-        let closed = self
-            .transport
-            .fail_stream(id, StreamFailure::TimedOut, &mut self.cx);
-        self.on_stream_closed(closed);
     }
 }

@@ -1,13 +1,23 @@
-//! Membership updates: applies those that arrive, and passes on those that are new.
+//! Applies the membership updates that arrive, alone or in a batch.
+//!
+//! A member that falls silent after a leave intent has left; otherwise it has failed. Intents are ordered by the member
+//! clock (wire-protocol reference, sections 8.2 and 8.9).
+
+use alloc::borrow::ToOwned;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
 
 use super::Node;
-use crate::batch::{self, Changes};
-use crate::gossip::accusation;
-use crate::intent::QueuedIntent;
-use crate::member::Slot;
+use crate::batch::codec::Update;
+use crate::batch::read::{Reading, refutes};
+use crate::event::Cause;
+use crate::intent::{Intent, QueuedIntent};
+use crate::member::{Slot, Status};
 use crate::membership::suspicion::accuser::Accuser;
-use crate::membership::{Change, Novelty, Source};
-use crate::wire::message::{Accusation, Alive, Message, RawName};
+use crate::membership::suspicion::verdicts::Verdict;
+use crate::membership::table::record::{Record, State};
+use crate::membership::{Change, IntentOutcome, Novelty, Source};
+use crate::wire::message::{Accusation, Alive, Batch, Message, RawName};
 
 impl Node {
     #[inline(always)]
@@ -29,7 +39,7 @@ impl Node {
     }
 
     #[inline(never)]
-    pub(super) fn on_newcomer(&mut self, alive: &Alive<'_>, source: Source) {
+    fn on_newcomer(&mut self, alive: &Alive<'_>, source: Source) {
         let Some(name) = self.members.admissible(alive, &mut self.cx) else {
             return;
         };
@@ -42,6 +52,26 @@ impl Node {
             let change = self.members.add(&name, alive, &mut self.cx);
             self.changed(change, source);
         }
+    }
+
+    /// Applies a tag update from the tree. It is passed on only if it also changes the member's state.
+    pub(super) fn on_tags(&mut self, alive: &Alive<'_>) {
+        let known = self.members.table().find(alive.name);
+        let slot = match self.members.classify(known, alive, &self.cx) {
+            Novelty::Member(slot) => slot,
+            Novelty::Newcomer => return self.on_newcomer(alive, Source::Cluster),
+            Novelty::Stale => return,
+        };
+        match self.members.on_alive(slot, alive, &mut self.cx) {
+            Change::Alive {
+                before: Some(State::Alive),
+                updated,
+                cause,
+                ..
+            } => self.on_announced(slot, Some(State::Alive), updated, cause),
+            change => self.changed(change, Source::Cluster),
+        }
+        self.spreader().forward_to_legacy(&Message::Alive(*alive));
     }
 
     pub(super) fn on_suspect(&mut self, suspect: &Accusation<'_>, source: Source) {
@@ -60,79 +90,175 @@ impl Node {
         self.changed(change, source);
     }
 
-    /// Notifies a live member that a peer lists it as dead.
-    pub(super) fn notify(&mut self, name: RawName<'_>, incarnation: u32, source: Source) {
-        if !self.batcher.awaits_refutations(&self.cx)
-            && let Some(slot) = self.members.table().find(name)
-            && let Some(record) = self.members.get(slot)
-            && record.incarnation <= incarnation
-        {
-            self.batcher
-                .push(slot, Changes::NOTICE, source, &mut self.cx);
+    /// Handles an intent from gossip.
+    pub(super) fn on_intent(&mut self, name: RawName<'_>, intent: Intent, prune: bool) {
+        let slot = self.members.table().find(name);
+        self.on_intent_in(slot, name, intent, prune, Source::Local);
+    }
+
+    /// Handles an intent whose member has been looked up: it is in `slot`, or unknown.
+    fn on_intent_in(
+        &mut self,
+        slot: Option<Slot>,
+        name: RawName<'_>,
+        intent: Intent,
+        prune: bool,
+        source: Source,
+    ) {
+        if !self.member_clock.witness(intent.ltime()) {
+            self.cx.counters.dropped_implausible += 1;
+            return;
         }
-    }
-
-    pub(super) fn uses_batches(&self) -> bool {
-        batch::gossip_reason(&self.members, &self.cx).is_none()
-    }
-
-    /// Passes a change of a member's state on, by gossip or in a batch.
-    pub(super) fn spread(&mut self, change: &Change, source: Source) {
-        let me = Accuser::member(self.cx.me);
-        let (slot, by, source) = match *change {
-            // The member may have failed by the time this is sent. In its own name that is a leave.
-            Change::Alive { slot, .. } => (slot, me, source),
-            Change::Suspected { slot, by }
-            | Change::Confirmed { slot, by }
-            | Change::Gone { slot, by, .. } => (slot, by, source),
-            Change::RefutedHere { .. } => (self.cx.me, me, Source::Local),
-            Change::None | Change::Claimed { .. } | Change::Intent { .. } => return,
+        let changed = match slot {
+            None => self.members.keep_intent(name, intent, &self.cx),
+            Some(slot) => {
+                let changed = self.take_intent(slot, intent, Cause::Departed);
+                // The sender of a prune may have missed the leave, so its time can be the earlier one.
+                let prunes = prune && slot != self.cx.me;
+                let is_new = |it: &&Record| changed || prunes && it.status() == Status::Left;
+                let record = self.members.get(slot).filter(is_new);
+                record.map(|record| record.profile.name.clone())
+            }
         };
-        let uses_batches = self.uses_batches();
-        // Only gossip needs confirmations. With batches, every node verifies the verdict instead.
-        let is_confirmation = matches!(change, Change::Confirmed { .. });
-        if !is_confirmation && (uses_batches || source == Source::Report) {
-            let changes = Changes::of(change, slot, by);
-            self.batcher.push(slot, changes, source, &mut self.cx);
-        }
-        if !uses_batches {
-            self.gossip.broadcast(slot, by, &mut self.cx);
-        } else if !is_confirmation && self.members.table().unbatched() > 0 {
-            self.forward_update(slot, by);
+        let Some(name) = changed else { return };
+        let queued = QueuedIntent {
+            name: name.clone(),
+            intent,
+            prune,
+        };
+        self.spreader().spread_intent(slot, queued, source);
+        if prune && intent.is_leave() {
+            self.prune(&name);
         }
     }
 
-    /// Sends a member's state to the members without batches whose gateway this node is.
-    fn forward_update(&mut self, slot: Slot, by: Accuser) {
-        let Self { cx, members, .. } = self;
-        let Some(record) = members.get(slot) else {
+    /// Applies an intent from a push/pull. It is not rebroadcast, because other nodes get it the same way.
+    pub(super) fn on_exchanged_intent(&mut self, slot: Slot, intent: Intent) {
+        if self.member_clock.witness(intent.ltime()) {
+            self.take_intent(slot, intent, Cause::Departed);
+        } else {
+            self.cx.counters.dropped_implausible += 1;
+        }
+    }
+
+    /// Applies an intent about a known member. Returns true if it is new and should be rebroadcast.
+    pub(super) fn take_intent(&mut self, slot: Slot, intent: Intent, cause: Cause) -> bool {
+        match self.members.on_intent(slot, intent, cause, &mut self.cx) {
+            IntentOutcome::Old => false,
+            IntentOutcome::Changed(change) => {
+                self.changed(change, Source::Local);
+                true
+            }
+            IntentOutcome::Superseded(later) => {
+                let own = self.cx.name.clone();
+                self.spreader().gossip_intent(own, later, false);
+                false
+            }
+            IntentOutcome::Wrong => {
+                self.cx.counters.refutations += 1;
+                self.push_pull.on_refutation();
+                self.announce_join();
+                false
+            }
+        }
+    }
+
+    /// Applies a report or a batch, which the peer at `from` has sent or forwarded.
+    pub(super) fn on_batch(&mut self, batch: &Batch<'_>, from: SocketAddr) {
+        let Some(mut reading) = Reading::begin(batch, &mut self.members, &mut self.cx) else {
             return;
         };
-        let by = || members.name_of(by).unwrap_or(&members.own(cx).profile.name);
-        let update = accusation(record, by).unwrap_or(Message::Alive(record.alive()));
-        self.legacy
-            .updates
-            .forward(&update, &mut self.broadcast, members, cx);
+        let mut name = Vec::new();
+        while let Some((update, slot)) =
+            reading.next_update(&mut name, &self.batcher, &self.members, &self.cx)
+        {
+            self.on_update(RawName::new(&name), slot, update, &mut reading);
+            if let (Some(slot), Source::Cluster) = (slot, reading.source) {
+                self.batcher.on_batched(slot, &update, &self.members);
+            }
+        }
+        reading.finish(from, &mut self.batcher, &mut self.members, &mut self.cx);
     }
 
-    /// Passes an intent on. `slot` is `None` if its member is unknown.
-    pub(super) fn spread_intent(&mut self, slot: Option<Slot>, it: QueuedIntent, source: Source) {
-        // Batches are written from the table, which has neither unknown members nor prunes. The join
-        // intent of an unknown member follows with its announcement.
-        let is_unlisted = it.prune || slot.is_none() && it.intent.is_leave();
-        let is_gossiped = !self.uses_batches() || is_unlisted && source != Source::Cluster;
-        if let Some(slot) = slot
-            && (!is_gossiped || source == Source::Report)
+    /// Applies an update about the member called `name`, which is in `slot` if it is known.
+    #[inline]
+    fn on_update(
+        &mut self,
+        name: RawName<'_>,
+        slot: Option<Slot>,
+        update: Update<'_>,
+        reading: &mut Reading<'_>,
+    ) {
+        let source = reading.source;
+        let accusation = |incarnation, from| Accusation {
+            incarnation,
+            name,
+            from,
+        };
+        let peer = slot.filter(|slot| *slot != self.cx.me);
+        match (update, peer) {
+            (Update::Alive(_), Some(peer))
+                if reading.is_early_return(peer, &self.batcher, &self.members, &self.cx) => {}
+            (Update::Alive(alive), _) => self.on_alive_in(slot, &Alive { name, ..alive }, source),
+            (Update::Intent(intent), _) => self.on_intent_in(slot, name, intent, false, source),
+            (Update::Left(incarnation), _) => self.on_dead(&accusation(incarnation, name), source),
+            (Update::Refutation(incarnation, profile), _) => {
+                if let Some(slot) = slot {
+                    self.on_refutation(slot, incarnation, profile, source);
+                }
+            }
+            (Update::SuspectOfRoot(incarnation), Some(peer)) if source == Source::Cluster => {
+                self.on_batched_suspect(peer, incarnation, reading.accuser);
+            }
+            (Update::SuspectOfRoot(incarnation), _) => {
+                self.on_suspect(&accusation(incarnation, (&reading.sender).into()), source);
+            }
+            (Update::Suspect(incarnation, by), _) => {
+                let mut accuser = name.as_bytes().to_owned();
+                by.apply_to(&mut accuser);
+                let accuser = RawName::new(&accuser);
+                match peer {
+                    Some(peer) if source == Source::Cluster => {
+                        let by = self.members.accuser(accuser, &self.cx);
+                        self.on_batched_suspect(peer, incarnation, by);
+                    }
+                    // A root times what it publishes, in case the prober stops or is of version 0.1.3.
+                    _ => self.on_suspect(&accusation(incarnation, accuser), source),
+                }
+            }
+            (Update::Dead(incarnation, _), Some(slot))
+                if self.members.is_current(Verdict { slot, incarnation }) =>
+            {
+                let verdict = Verdict { slot, incarnation };
+                reading.on_verdict(verdict, &mut self.batcher, &self.members, &mut self.cx);
+            }
+            // The member has had no warning, so this counts like a dead message in gossip.
+            (Update::Dead(incarnation, _), _) => {
+                self.on_dead(&accusation(incarnation, (&reading.sender).into()), source);
+            }
+            (Update::Notice(incarnation), None) if slot.is_some() => {
+                self.on_suspect(&accusation(incarnation, name), source);
+            }
+            (Update::Notice(incarnation), _) if source == Source::Report => {
+                self.batcher
+                    .notify(name, incarnation, source, &self.members, &mut self.cx);
+            }
+            (Update::Notice(_), _) => {}
+        }
+    }
+
+    fn on_batched_suspect(&mut self, slot: Slot, incarnation: u32, by: Accuser) {
+        let Self { members, cx, .. } = self;
+        let change = members.on_batched_suspect(slot, incarnation, by, cx);
+        self.changed(change, Source::Cluster);
+    }
+
+    fn on_refutation(&mut self, slot: Slot, incarnation: u32, profile: [u8; 2], source: Source) {
+        if let Some(record) = self.members.get(slot)
+            && refutes(record, incarnation, profile)
         {
-            self.batcher
-                .push(slot, Changes::INTENT, source, &mut self.cx);
+            let change = self.members.on_refutation(slot, incarnation, &mut self.cx);
+            self.changed(change, source);
         }
-        if is_gossiped {
-            return self.gossip.queue_intent(it, &mut self.cx);
-        }
-        let message = Message::Serf(it.message());
-        self.legacy
-            .updates
-            .forward(&message, &mut self.broadcast, &self.members, &mut self.cx);
     }
 }

@@ -1,6 +1,6 @@
 //! Holds searches back after some have found nothing, as they do behind a clean split.
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use crate::context::Cx;
 use crate::time::Instant;
@@ -11,7 +11,7 @@ const MEMORY_PROBES: u32 = 20;
 /// The longest backoff, in probe intervals.
 const MAX_BACKOFF_PROBES: u32 = 8;
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Backoff {
     /// The recent searches that found nothing.
     fruitless: u32,

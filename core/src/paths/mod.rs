@@ -19,12 +19,11 @@ mod routes;
 mod search;
 mod send;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::backoff::Backoff;
 pub(crate) use self::receive::Received;
@@ -35,6 +34,7 @@ use crate::member::release::{self, Release};
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::reachability::Detour;
+use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::Endpoint;
 
@@ -49,7 +49,7 @@ const MAX_NESTING: u8 = 3;
 const SHORTEST_ROUND: Duration = Duration::from_millis(25);
 
 /// A way to a peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 enum Route {
     Direct,
     /// Through this member. Either leg may be a stream, or have a relay of its own.
@@ -76,13 +76,13 @@ impl Arrival {
     }
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Paths {
     routes: Routes,
     /// How the datagram that is being read has arrived.
-    #[serde(skip)]
+    #[saved(skip)]
     pub(crate) arrival: Arrival,
-    searches: BTreeMap<SocketAddr, Search>,
+    searches: SortedMap<SocketAddr, Search>,
     backoff: Backoff,
     /// The members to try first as relays, the most promising at the front.
     relays: Vec<Slot>,
@@ -123,6 +123,24 @@ impl Paths {
         } else {
             1
         }
+    }
+
+    /// Handles a timeout of the link to `peer`, which has had this many in a row. Returns `true` if it calls for a search.
+    pub(crate) fn on_missed_ack(
+        &self,
+        peer: SocketAddr,
+        timeouts: u8,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> bool {
+        if self.is_partitioned() && self.is_relayed(peer) {
+            cx.on_relay_timeout(peer, members.table().live());
+            // If the relay has stopped instead, probes find another.
+            if cx.spares_relays() {
+                return false;
+            }
+        }
+        timeouts >= self.timeouts_before_search(peer, cx) && self.has_room_to_search(peer, cx)
     }
 
     /// Returns how long a round of a search waits. While there are detours, all rounds begin within a probe timeout,

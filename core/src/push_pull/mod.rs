@@ -2,13 +2,18 @@
 //!
 //! This file schedules the periodic ones.
 //!
+//! - `dial`: beginning joins, and following a dial to its end
 //! - `join`: joins in flight
 //! - `redial`: lost seeds and failed members
 //! - `identify`: whether a dialled node is still the lost member
 //! - `arrival`: whether a push/pull is the first, and which events it skips
+//! - `entries`, `clocks`: comparing a peer's members with the table, and following its clocks
 //! - `write`: encoding this node's state
 
 pub(crate) mod arrival;
+pub(crate) mod clocks;
+pub(crate) mod dial;
+pub(crate) mod entries;
 pub(crate) mod identify;
 pub(crate) mod join;
 pub(crate) mod redial;
@@ -18,7 +23,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serf_derive::Saved;
 
 use self::arrival::History;
 use self::join::{Joins, MAX_SEEDS};
@@ -31,12 +36,13 @@ use crate::membership::order::Order;
 use crate::membership::table::record::{Record, State};
 use crate::membership::{Members, same_endpoint, scaling};
 use crate::rng::{Purpose, Rng};
+use crate::sorted::SharedSort as _;
 use crate::time::{Instant, nanos};
 use crate::wire::Wire;
 use crate::wire::message::RawName;
 
 /// The joins, the redials and the schedule of periodic push/pulls.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Saved)]
 #[repr(C, align(64))]
 pub(crate) struct PushPull {
     /// The delay before the latest of the early push/pulls that follow a join.
@@ -171,20 +177,15 @@ impl PushPull {
     }
 
     /// Returns the failed members in the order in which a rejoin dials them.
-    pub(crate) fn rejoin_order(&mut self, members: &Members, cx: &Cx) -> Vec<Slot> {
-        let order = Order::new(self.draw(), members.table().slots());
+    fn rejoin_order(&mut self, members: &Members, cx: &Cx) -> Vec<Slot> {
+        let order = Order::new(self.rng.next_u64(), members.table().slots());
         let is_failed = |slot: &_| {
             let record = members.get(*slot);
             record.is_some_and(|it| is_candidate(it, cx))
         };
         let mut failed: Vec<_> = order.filter(is_failed).collect();
-        failed.sort_by_key(|slot| !members.was_alive_in_snapshot(*slot));
+        failed.shared_sort_by_key(|slot| !members.was_alive_in_snapshot(*slot));
         failed.truncate(MAX_SEEDS);
         failed
-    }
-
-    /// Returns a random number for choosing a peer.
-    pub(crate) fn draw(&mut self) -> u64 {
-        self.rng.next_u64()
     }
 }

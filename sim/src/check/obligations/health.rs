@@ -1,8 +1,8 @@
 //! Which nodes were healthy, and which paths were good, judged by the delay and loss that they really had.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serf_core::sorted::SortedMap;
 use serf_core::{Event, Instant, MemberEventKind};
 
 use super::{Claim, History, Standing, Terms};
@@ -33,9 +33,9 @@ pub(super) struct Health {
     except: NodeSet,
     networks: History<Network>,
     /// When each node last had a narrow uplink, a NAT, a drifting clock or a full queue.
-    impaired: BTreeMap<usize, Instant>,
+    impaired: SortedMap<usize, Instant>,
     /// When a node has last gained a member, by both of them.
-    joins: BTreeMap<(usize, usize), Instant>,
+    joins: SortedMap<(usize, usize), Instant>,
 }
 
 impl Health {
@@ -43,8 +43,8 @@ impl Health {
         Self {
             except,
             networks: History::new(HORIZON),
-            impaired: BTreeMap::new(),
-            joins: BTreeMap::new(),
+            impaired: SortedMap::new(),
+            joins: SortedMap::new(),
         }
     }
 
