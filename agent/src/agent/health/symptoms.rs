@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::{Config, Counters, Name, Status};
+use serf_core::{Config, Counters, Member, Name, Status};
 use serf_tokio::{CallError, States, Stats};
 use tokio::time::{Instant, sleep_until};
 
 use crate::agent::Agent;
 use crate::cluster::catalogue::SYMPTOMS_KEY;
-use crate::diagnostics::reachability::{Culprits, MAX_PUBLISHERS, Meter, Pace, Reading, Symptoms};
+use crate::diagnostics::reachability::{
+    Culprits, LatePeers, MAX_PUBLISHERS, Meter, Pace, Reading, Symptoms,
+};
 use crate::handler::failure::is_known_to;
 use crate::system::sync::lock;
 
@@ -40,6 +42,7 @@ async fn run(agent: Arc<Agent>, pace: Pace) -> Result<(), CallError> {
     let states = node.states().await?;
     let began = Instant::now();
     let mut meter = Meter::new(pace);
+    let mut late_peers = LatePeers::new(pace);
     let mut before = node.stats().await?;
     let mut published: Option<Instant> = None;
     loop {
@@ -50,8 +53,8 @@ async fn run(agent: Arc<Agent>, pace: Pace) -> Result<(), CallError> {
         sleep_until(due).await;
         let stats = node.stats().await?;
         let reading = reading(&before.counters, &stats, due.elapsed());
-        let own = meter.record(&reading, began.elapsed());
-        before = stats;
+        let now = began.elapsed();
+        let own = meter.record(&reading, now);
 
         let mut all = published_symptoms(&states);
         all.remove(node.name());
@@ -70,23 +73,33 @@ async fn run(agent: Arc<Agent>, pace: Pace) -> Result<(), CallError> {
             _ => {}
         }
         all.extend(own.map(|own| (node.name().clone(), own)));
-        let culprits = judge(&agent, all, pace).await?;
+
+        let report = &stats.reachability;
+        let is_well =
+            all.is_empty() && report.slow_peers.is_empty() && report.slow_sites.is_empty();
+        // A cluster that is well is spared the pass over its members.
+        let mut live = if is_well {
+            Vec::new()
+        } else {
+            node.members().await?
+        };
+        live.retain(|member| member.status() == Status::Alive);
+        let peers = live.iter().filter(|member| member.name() != node.name());
+        late_peers.record(&reading, report, peers, now);
+        late_peers.add_to(&mut all, now);
+        let culprits = judge(&live, all, pace);
         *lock(&agent.culprits) = culprits;
+        before = stats;
     }
 }
 
 fn reading(before: &Counters, stats: &Stats, delay: Duration) -> Reading {
-    let change = |counter: fn(&Counters) -> u64| counter(&stats.counters) - counter(before);
     let detours = stats.reachability.detours.iter();
     Reading {
-        probes: change(|it| it.probes).saturating_sub(change(|it| it.failed_probes)),
-        missed: change(|it| it.probes_saved_by_helpers + it.probes_saved_by_stream),
-        round_trip: change(|it| it.round_trip_micros)
-            .checked_div(change(|it| it.round_trips))
-            .map(Duration::from_micros),
         delay,
         peers: stats.alive.saturating_sub(1),
         detours: detours.map(|detour| detour.age).collect(),
+        ..Reading::of_probes(before, &stats.counters)
     }
 }
 
@@ -108,23 +121,12 @@ fn is_among_worst(own: &Symptoms, others: &BTreeMap<Name, Symptoms>, pace: Pace)
     others.values().filter(is_as_bad).count() < MAX_PUBLISHERS
 }
 
-async fn judge(
-    agent: &Agent,
-    mut published: BTreeMap<Name, Symptoms>,
-    pace: Pace,
-) -> Result<Culprits, CallError> {
-    if published.is_empty() {
-        return Ok(Culprits::default());
-    }
-    let mut live = agent.handle.members().await?;
-    live.retain(|member| member.status() == Status::Alive);
-    let symptoms = live
-        .iter()
-        .filter_map(|it| published.remove_entry(it.name()));
+fn judge(live: &[Member], mut known: BTreeMap<Name, Symptoms>, pace: Pace) -> Culprits {
+    let symptoms = live.iter().filter_map(|it| known.remove_entry(it.name()));
     let mut symptoms = Vec::from_iter(symptoms);
     symptoms.sort_by(|one, other| other.1.severity(pace).total_cmp(&one.1.severity(pace)));
     symptoms.truncate(MAX_PUBLISHERS);
     let has_mute = !live.iter().all(is_known_to);
     let symptoms = BTreeMap::from_iter(symptoms);
-    Ok(Culprits::among(&symptoms, live.len(), has_mute, pace))
+    Culprits::among(&symptoms, live.len(), has_mute, pace)
 }

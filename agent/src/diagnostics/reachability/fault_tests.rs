@@ -129,6 +129,7 @@ impl World {
                 delay: Duration::from_millis(u64::from(is_paused) * self.random.u64(..2000)),
                 peers: peers.len(),
                 detours: vec![now - Duration::from_secs(1); cut],
+                ..Reading::default()
             };
             symptoms = meter.record(&reading, now);
         }
@@ -282,4 +283,41 @@ fn symptoms_need_time_to_begin_and_end_soon_after_their_cause() {
         shown.extend(symptoms.map(|_| second));
     }
     assert_eq!((shown[0], shown[shown.len() - 1]), (32, 128));
+}
+
+/// Returns the seconds after which a process says that it stalls, if it does in two minutes. `delay` returns how late
+/// it is for a reading that is due at some millisecond.
+fn first_stall_symptom(seed: u64, delay: impl Fn(u64) -> u64) -> Option<u64> {
+    let mut random = Rng::with_seed(seed);
+    let mut meter = Meter::new(PACE);
+    let mut now = 0;
+    while now < 120_000 {
+        let due = now + random.u64(1_500..2_500);
+        now = due + delay(due);
+        let reading = Reading {
+            delay: Duration::from_millis(now - due),
+            ..Reading::default()
+        };
+        if meter.record(&reading, Duration::from_millis(now)).is_some() {
+            return Some(now / 1_000);
+        }
+    }
+    None
+}
+
+#[test]
+fn a_process_that_is_mostly_stopped_says_so_within_half_a_minute() {
+    let mostly_stopped = |due: u64| 900_u64.saturating_sub(due % 1_250);
+    let times = (0..100).filter_map(|seed| first_stall_symptom(seed, mostly_stopped));
+    let in_time = times.filter(|seconds| *seconds < 30).count();
+    assert!(in_time >= 90, "{in_time} of 100");
+}
+
+#[test]
+fn one_pause_is_no_symptom() {
+    let paused_once = |due: u64| match due {
+        10_000..50_000 => 50_000 - due,
+        _ => 0,
+    };
+    assert_eq!(first_stall_symptom(1, paused_once), None);
 }

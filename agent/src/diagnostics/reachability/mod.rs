@@ -6,6 +6,7 @@
 //! - `tcp`: which peers accept no connection. The node itself notices only the loss of datagrams.
 //! - `survey`, `evidence`: the query, and all that it has returned
 //! - `symptoms`, `culprits`: what a member measures about itself, and which members are lossy, slow or stalling
+//! - `late`: the slow members that publish no symptoms, from what the node reports
 //! - `keys`: members with other gossip keys
 //! - `grouping`: the tag or subnet that explains the evidence
 //! - `sentences`, `causes`, `matrix`, `troubles`: the result
@@ -17,6 +18,7 @@ mod evidence;
 mod fault_tests;
 mod grouping;
 mod keys;
+mod late;
 mod matrix;
 mod report;
 mod reporter;
@@ -36,6 +38,7 @@ pub(crate) use culprits::{Cause, Culprits, MAX_PUBLISHERS};
 use evidence::Evidence;
 pub(crate) use evidence::{LASTING, LocalView};
 use grouping::Grouping;
+pub(crate) use late::LatePeers;
 pub(crate) use reporter::{QUERY_NAME, Reporter};
 pub(crate) use survey::{Effort, survey};
 pub(crate) use symptoms::{Meter, Pace, Reading, Symptoms};

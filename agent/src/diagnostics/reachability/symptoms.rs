@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serf_core::Counters;
 
 /// How far back the meter looks, and how recent a symptom must be, in probe intervals.
 const WINDOW: u32 = 120;
 const RECENT: u32 = 30;
 
-/// A symptom must show in [`MIN_PERIODS`] periods of this many probe intervals, which one short outage does not.
+/// Loss must show in [`MIN_PERIODS`] periods of this many probe intervals, which one short outage does not.
 const PERIOD: u32 = 10;
 const MIN_PERIODS: usize = 4;
 
@@ -24,6 +25,9 @@ const MIN_REPORTED_SHARE: f64 = 0.06;
 
 /// The least delay of the process that counts as a stall, however short the probe timeout is.
 const MIN_STALL: Duration = Duration::from_millis(250);
+
+/// The stalls from which a process keeps stalling. One pause delays only one reading, however long it is.
+const MIN_STALLS: usize = 4;
 
 /// The times by which a member probes.
 #[derive(Debug, Clone, Copy)]
@@ -37,6 +41,11 @@ impl Pace {
     pub(super) fn slow(self) -> Duration {
         self.timeout / 2
     }
+
+    /// The delay from which a process has stalled.
+    pub(super) fn stall(self) -> Duration {
+        self.slow().max(MIN_STALL)
+    }
 }
 
 /// What has happened since the previous reading.
@@ -48,12 +57,30 @@ pub(crate) struct Reading {
     pub(crate) missed: u64,
     /// The mean round trip of the direct answers.
     pub(crate) round_trip: Option<Duration>,
+    /// The answers of any kind that took longer than the probe timeout.
+    pub(crate) late_acks: u64,
     /// How late the process was for this reading.
     pub(crate) delay: Duration,
     /// The other live members.
     pub(crate) peers: usize,
     /// The age of each detour.
     pub(crate) detours: Vec<Duration>,
+}
+
+impl Reading {
+    /// Returns the part of a reading that the node's counters show.
+    pub(crate) fn of_probes(before: &Counters, after: &Counters) -> Self {
+        let change = |counter: fn(&Counters) -> u64| counter(after) - counter(before);
+        Self {
+            probes: change(|it| it.probes).saturating_sub(change(|it| it.failed_probes)),
+            missed: change(|it| it.probes_saved_by_helpers + it.probes_saved_by_stream),
+            round_trip: change(|it| it.round_trip_micros)
+                .checked_div(change(|it| it.round_trips))
+                .map(Duration::from_micros),
+            late_acks: change(|it| it.late_acks),
+            ..Self::default()
+        }
+    }
 }
 
 /// What a member publishes about itself, in JSON. A field is zero if it shows nothing unusual.
@@ -161,13 +188,13 @@ impl Meter {
         }
     }
 
-    /// Returns whether a quantity adds up to at least a half in enough periods, one of which is recent.
-    fn is_lasting(&self, now: Duration, quantity: impl Fn(&Sample) -> f64) -> bool {
+    /// Returns whether the unexplained misses add up to at least a half in enough periods, one of which is recent.
+    fn has_lasting_loss(&self, now: Duration) -> bool {
         let period = (self.pace.interval * PERIOD).as_nanos().max(1);
         let mut sums: BTreeMap<u128, f64> = BTreeMap::new();
         for sample in &self.samples {
             let index = (now - sample.at).as_nanos() / period;
-            *sums.entry(index).or_default() += quantity(sample);
+            *sums.entry(index).or_default() += sample.excess();
         }
         sums.retain(|_, sum| *sum >= 0.5);
         let latest = sums.keys().next();
@@ -179,8 +206,7 @@ impl Meter {
         let samples = self.samples.iter().skip_while(|it| it.excess() <= 0.0);
         let probes: u64 = samples.clone().map(|it| it.probes).sum();
         let missed: f64 = samples.map(Sample::excess).sum();
-        let is_lossy =
-            missed >= MIN_REPORTED_SHARE * probes as f64 && self.is_lasting(now, Sample::excess);
+        let is_lossy = missed >= MIN_REPORTED_SHARE * probes as f64 && self.has_lasting_loss(now);
         is_lossy.then_some((probes as u32, missed.round() as u32))
     }
 
@@ -195,13 +221,14 @@ impl Meter {
     }
 
     fn stall(&self, now: Duration) -> Option<Duration> {
-        let least = self.pace.slow().max(MIN_STALL);
-        let stalls = |sample: &Sample| f64::from(u8::from(sample.delay >= least));
-        let longest = self.samples.iter().map(|sample| sample.delay).max();
-        longest.filter(|_| self.is_lasting(now, stalls))
+        let samples = self.samples.iter();
+        let stalls = Vec::from_iter(samples.filter(|it| it.delay >= self.pace.stall()));
+        let is_recent = now - stalls.last()?.at < self.pace.interval * RECENT;
+        let longest = stalls.iter().map(|sample| sample.delay).max();
+        longest.filter(|_| is_recent && stalls.len() >= MIN_STALLS)
     }
 }
 
-fn millis(time: Duration) -> u32 {
+pub(super) fn millis(time: Duration) -> u32 {
     u32::try_from(time.as_millis()).unwrap_or(u32::MAX)
 }
