@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use serf_sim::scenario::model::{Cluster, FaultKind, Model};
+use serf_sim::scenario::model::{Cluster, FaultKind, MOST_STOPPED, Model};
 use serf_sim::scenario::{Nodes, Trial};
 
 /// The largest cluster in which all nodes have a disk. Each snapshot lists all members.
@@ -80,7 +80,7 @@ fn sizes(kind: FaultKind) -> RangeInclusive<usize> {
         FaultKind::PartialPartition => 3..=Cluster::MOST,
         FaultKind::Partition | FaultKind::SlowLink | FaultKind::NewMembers => 2..=Cluster::MOST,
         FaultKind::ColdStart => 1..=FaultKind::MOST_COLD,
-        FaultKind::ClusterRestart | FaultKind::ClusterPowerLoss => 1..=FaultKind::MOST_STOPPED,
+        FaultKind::ClusterRestart | FaultKind::ClusterPowerLoss => 1..=MOST_STOPPED,
         _ => 1..=Cluster::MOST,
     }
 }

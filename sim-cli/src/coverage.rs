@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serf_sim::FaultCounts;
 use serf_sim::scenario::Report;
+use serf_sim::scenario::model::EXCUSES;
 
 /// For each kind of operation: the counters of those that were judged, and those that add up to all.
 const OPERATIONS: [(&str, &[&str], &[&str]); 3] = [
@@ -70,7 +71,7 @@ impl Coverage {
             operations: operations.filter(|(_, it)| it.total > 0).collect(),
             features_never_exercised: never(checks.get(Report::FEATURES)?),
             marks_never_reached: checks.get(Report::MARKS).map(never).unwrap_or_default(),
-            excused: checks.get(Report::EXCUSES).map(shares).unwrap_or_default(),
+            excused: checks.get(EXCUSES).map(shares).unwrap_or_default(),
             faults_never_exercised: all_faults
                 .iter()
                 .filter(|(name, _)| !faults.contains_key(*name))
@@ -113,7 +114,7 @@ impl Coverage {
     }
 }
 
-/// Turns the counts of [`Report::EXCUSES`] into shares.
+/// Turns the counts of [`EXCUSES`] into shares.
 fn shares(counts: &BTreeMap<String, u64>) -> BTreeMap<String, BTreeMap<String, f64>> {
     let mut shares = BTreeMap::<_, BTreeMap<_, _>>::new();
     for (name, &count) in counts {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use serf_sim::scenario::model::VERDICTS;
 use serf_sim::scenario::{Report, TAIL};
 use serf_sim_report::table::{TOO_FEW, heading, optional, table};
 
@@ -211,7 +212,7 @@ impl Results {
         for (expected, count) in kinds {
             outln!("  {count} times: {}", heading(expected));
         }
-        let verdicts = self.checks.get(Report::VERDICTS).into_iter().flatten();
+        let verdicts = self.checks.get(VERDICTS).into_iter().flatten();
         for (what, seeds) in
             verdicts.filter(|(what, _)| what.ends_with(" violated") || what.ends_with(" undecided"))
         {

@@ -8,6 +8,7 @@ use serf_core::{Instant, Outcome, Request, StreamFailure};
 
 use super::Handle;
 use crate::api::error::{CallError, RequestError, SendError};
+#[cfg(feature = "internal")]
 use crate::api::events::{AGENT_REQUEST_PREFIX, Events};
 use crate::command::owner::Accepted;
 use crate::command::{Call, Kind, Message, Reply};
@@ -160,12 +161,12 @@ impl Handle {
     }
 
     /// Starts the payload of each request that one `serf` agent sends to another.
-    #[doc(hidden)]
+    #[cfg(feature = "internal")]
     pub const AGENT_REQUEST_PREFIX: &[u8] = AGENT_REQUEST_PREFIX;
 
     /// Subscribes to the requests of agents, which every other node refuses. From then on, this node refuses all
     /// other requests. Only for the `serf` agent.
-    #[doc(hidden)]
+    #[cfg(feature = "internal")]
     #[must_use]
     pub fn agent_requests(&self) -> Events {
         self.shared.subscriptions.select_agent_requests()

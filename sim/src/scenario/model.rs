@@ -3,7 +3,7 @@
 //! They may change in any release; users hold a [`Trial`](super::Trial).
 
 pub use super::cause::{Branch, Inevitability, Rate};
-pub use super::draw::services::FaultKind;
+pub use super::draw::services::{FaultKind, MOST_STOPPED};
 pub use super::format::fault::recurrence::Recurrence;
 pub use super::format::fault::{Fault, Firewall, Starve, WallClock};
 pub use super::format::model::Model;
@@ -23,4 +23,5 @@ pub use super::format::tables::variant::Variant;
 pub use super::format::work::Work;
 pub use super::format::work::workload::{Message, Writes};
 pub use super::report::impact::{Figures, Impact, Latencies, Side};
+pub use super::report::{EXCUSES, VERDICTS};
 pub use super::shrink::failure_kind;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use serf_sim::scenario::{Report, Trial};
+use serf_sim::scenario::Trial;
+use serf_sim::scenario::model::VERDICTS;
 
 const CLUSTER: &str = "lasts = '80s'\ncluster = { nodes = 8, joined = true, keys = ['old'] }";
 
@@ -133,7 +134,7 @@ fn each_sabotaged_run_violates_its_expectation() {
             }
             _ => &verdict,
         };
-        let verdicts = sabotaged.checks.get(Report::VERDICTS);
+        let verdicts = sabotaged.checks.get(VERDICTS);
         let is_violated =
             verdicts.is_some_and(|all| all.contains_key(&format!("{verdict} violated")));
         assert!(

@@ -181,6 +181,7 @@ impl Subscriptions {
         self.share(filters, Sharing::in_turn(1)).remove(0)
     }
 
+    #[cfg(feature = "internal")]
     pub(crate) fn select_agent_requests(&self) -> Events {
         lock(&self.0).is_agent = true;
         self.select(vec![EventFilter::Requests])

@@ -90,6 +90,7 @@ impl Log {
         entries.cloned().unwrap_or_default()
     }
 
+    #[cfg(feature = "internal")]
     pub(super) fn tables(&self) -> impl Iterator<Item = &str> {
         let names = self.tables.keys();
         names.filter_map(|name| str::from_utf8(name).ok())

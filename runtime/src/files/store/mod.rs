@@ -21,6 +21,7 @@ mod tests;
 mod transaction;
 mod writer;
 
+#[cfg(feature = "internal")]
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
@@ -181,6 +182,7 @@ impl Store {
 
     /// Returns the names of all tables, of which some may be empty. Like [`load`](Self::load), this waits
     /// for a commit that is in flight.
+    #[cfg(feature = "internal")]
     #[must_use]
     pub fn tables(&self) -> BTreeSet<String> {
         self.0.writer.tables()

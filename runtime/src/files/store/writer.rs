@@ -1,5 +1,6 @@
 //! Collects transactions, commits them together, and retries after a failure.
 
+#[cfg(feature = "internal")]
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -82,6 +83,7 @@ impl Writer {
         entries
     }
 
+    #[cfg(feature = "internal")]
     pub(super) fn tables(&self) -> BTreeSet<String> {
         let log = lock(&self.log);
         let state = lock(&self.state);

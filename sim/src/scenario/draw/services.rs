@@ -70,12 +70,12 @@ pub enum FaultKind {
     ClusterPowerLoss,
 }
 
+/// The largest cluster that one fault stops as a whole. Its return takes quadratic time.
+pub const MOST_STOPPED: usize = 1_000;
+
 impl FaultKind {
     /// The largest cluster that starts cold. The joins take quadratic time.
     pub const MOST_COLD: usize = 200;
-
-    /// The largest cluster that one fault stops as a whole. Its return takes quadratic time.
-    pub const MOST_STOPPED: usize = 1_000;
 
     /// All kinds.
     pub const ALL: &[Self] = &[
@@ -273,7 +273,7 @@ impl Draw {
         } else {
             Nodes::range(0, self.nodes)
         };
-        (size <= FaultKind::MOST_STOPPED).then_some(nodes)
+        (size <= MOST_STOPPED).then_some(nodes)
     }
 
     /// Draws a partition. A partial one leaves at least one node that reaches both sides.

@@ -11,7 +11,9 @@ use crate::check::Pairs;
 use crate::scenario::format::fault::Fault;
 use crate::scenario::format::model::Model;
 use crate::scenario::format::tables::expect::Standard;
-use crate::scenario::report::{INTERVENTIONS, Report, WRONG_AGAIN, WRONG_VIEWS, quantile};
+use crate::scenario::report::{
+    INTERVENTIONS, Report, VERDICTS, WRONG_AGAIN, WRONG_VIEWS, quantile,
+};
 
 /// A requirement of a run and its result.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -218,7 +220,7 @@ impl Model {
 
 /// Returns the verdict on the expectation with this key, unless the run has met it.
 fn unmet(report: &Report, key: &str) -> Option<&'static str> {
-    let verdicts = report.checks.get(Report::VERDICTS);
+    let verdicts = report.checks.get(VERDICTS);
     let has = |what: &str| verdicts.is_some_and(|verdicts| verdicts.contains_key(what));
     if report.held() {
         None

@@ -3,7 +3,7 @@
 use super::evidence::Evidence;
 use crate::check::{Finding, Violation};
 use crate::scenario::format::model::Model;
-use crate::scenario::report::{ALSO_VIOLATED, Report, Wrong};
+use crate::scenario::report::{ALSO_VIOLATED, EXCUSES, Report, VERDICTS, Wrong};
 use crate::{Failure, World};
 
 /// The key of the standard checks among the verdicts.
@@ -35,7 +35,7 @@ impl Model {
         let is_complete = ending.fatal.is_none() && !ending.is_cut_short && !report.stopped;
         let mut all = self.evidence(world, report);
         for (what, count) in world.excuse_counts() {
-            report.set(Report::EXCUSES, &what, count);
+            report.set(EXCUSES, &what, count);
         }
         let is_violated = all.iter().any(|one| one.account.violation.is_some());
         if report.stopped && !has_failed && !is_violated {
@@ -67,9 +67,9 @@ impl Model {
 
         for Evidence { key, account, .. } in &all {
             match account.finding() {
-                Finding::Violated => report.set(Report::VERDICTS, &format!("{key} violated"), 1),
+                Finding::Violated => report.set(VERDICTS, &format!("{key} violated"), 1),
                 Finding::Open(_) | Finding::Untested if is_complete => {
-                    report.set(Report::VERDICTS, &format!("{key} undecided"), 1);
+                    report.set(VERDICTS, &format!("{key} undecided"), 1);
                 }
                 _ => {}
             }
@@ -78,7 +78,7 @@ impl Model {
             violations(world, &all).or_else(|| all.iter().find_map(|one| undecided(world, one)));
         if let Some(mut failure) = failure {
             if is_complete {
-                report.set(Report::VERDICTS, COMPLETE, 1);
+                report.set(VERDICTS, COMPLETE, 1);
             }
             failure.found = self.with_names(&failure.found);
             report.failure = Some(failure.into());
@@ -91,7 +91,7 @@ impl Report {
     /// Fails a run for a reason outside its scenario, unless it has failed already. Its requirements keep their results.
     pub fn overrule(&mut self, wrong: Wrong) {
         if self.failure.is_none() {
-            self.set(Self::VERDICTS, COMPLETE, 1);
+            self.set(VERDICTS, COMPLETE, 1);
             self.failure = Some(wrong);
         }
     }

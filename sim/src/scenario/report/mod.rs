@@ -89,13 +89,13 @@ impl From<Failure> for Wrong {
 /// Begins each later violation in the text of a failure.
 pub(super) const ALSO_VIOLATED: &str = ". Also violated";
 
+/// The table of [`Report::checks`] that counts obligations by their kind, and the excused ones as `KIND: EXCUSE`.
+pub const EXCUSES: &str = "obligations and their excuses";
+
+/// The table of a failed run that has `KEY violated` or `KEY undecided` for each expectation that was not met.
+pub const VERDICTS: &str = "expectations that were not met";
+
 impl Report {
-    /// The table of [`Report::checks`] that counts obligations by their kind, and the excused ones as `KIND: EXCUSE`.
-    pub const EXCUSES: &str = "obligations and their excuses";
-
-    /// The table of a failed run that has `KEY violated` or `KEY undecided` for each expectation that was not met.
-    pub const VERDICTS: &str = "expectations that were not met";
-
     /// Sets a counter of a check.
     pub(super) fn set(&mut self, check: &str, what: &str, count: u64) {
         let table = self.checks.entry(check.to_owned()).or_default();
