@@ -35,11 +35,19 @@ struct FreshWork<'a> {
 }
 
 /// A command that a node has accepted.
+#[derive(Debug, Clone, Copy)]
 struct Pending {
     node: usize,
     id: CommandId,
     /// The number of earlier outcomes. Those of a previous process can have the same id.
     earlier: usize,
+}
+
+impl Pending {
+    fn outcome<'w>(&self, world: &'w World) -> Option<&'w Outcome> {
+        let mut outcomes = world.hosts[self.node].outcomes[self.earlier..].iter();
+        outcomes.find(|it| it.0 == self.id).map(|it| &it.1)
+    }
 }
 
 /// Runs the steps that apply to a world. Each waits up to `limit` for its result.
@@ -157,14 +165,10 @@ impl FreshWork<'_> {
     }
 
     fn outcome_within(&mut self, limit: Duration, command: Pending) -> Result<Outcome, Failure> {
-        let Pending { node, id, earlier } = command;
-        let outcome = |world: &World| {
-            let mut outcomes = world.hosts[node].outcomes[earlier..].iter();
-            outcomes.find(|it| it.0 == id).map(|it| it.1.clone())
-        };
-        let has_ended = |world: &World| outcome(world).is_some();
+        let has_ended = |world: &World| command.outcome(world).is_some();
         wait(self.world, limit, "a command ends", has_ended)?;
-        Ok(outcome(self.world).expect("the command has ended"))
+        let outcome = command.outcome(self.world).cloned();
+        Ok(outcome.expect("the command has ended"))
     }
 
     /// Runs until a command has ended, and fails unless it has the expected outcome.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serf_core::{Instant, Node, Outcome, StreamFailure};
 
-use super::{FreshWork, Step, wait};
+use super::{FreshWork, Pending, Step, wait};
 use crate::World;
 
 /// A reply that takes longer than the gossip of a leave.
@@ -49,8 +49,32 @@ impl FreshWork<'_> {
         let (command, _) = self.send_request(node, peer, b"", Duration::MAX)?;
         // Otherwise the request would be sent again, to the new run.
         self.world.run_for(super::PAUSE)?;
+        self.restart_ends(command, peer)
+    }
+
+    /// Restarts `peer`. Once the caller knows of that, its call must end within two probes.
+    fn restart_ends(&mut self, command: Pending, peer: usize) -> Step {
+        let node = command.node;
+        let known_run = |world: &World| world.node(node)?.member(world.name(peer))?.run_id();
+        let old_run = known_run(self.world);
         self.world.restart(peer);
         let _ = self.world.join(peer, &[node]);
+        let has_ended = |world: &World| command.outcome(world).is_some();
+        let is_noticed = |world: &World| has_ended(world) || known_run(world) != old_run;
+        wait(
+            self.world,
+            self.limit,
+            "a caller notices a restart",
+            is_noticed,
+        )?;
+        let params = &self.world.hosts[node].params;
+        let soon = 2 * params.probe_interval.max(params.probe_timeout);
+        wait(
+            self.world,
+            soon,
+            "a restart ends a request at once",
+            has_ended,
+        )?;
         let gone = Outcome::Replied(Err(StreamFailure::MemberGone));
         self.expect("a restart ends a request", command, &gone)
     }
@@ -63,9 +87,64 @@ impl FreshWork<'_> {
         self.submit(peer, |world| world.exchange(peer, reply.len(), send))?;
         self.submit(peer, |world| world.leave(peer))?;
         self.nodes.retain(|&it| it != peer);
-        let is_replied = matches!(self.outcome(command)?, Outcome::Replied(Ok(_)));
+        let is_replied = self.outcome(command)? == Outcome::Replied(Ok(reply.into()));
         self.require("a leave first delivers its replies", is_replied)?;
         let is_down = |world: &World| !world.hosts[peer].is_up();
         wait(self.world, self.limit, "a leave ends", is_down)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Uplink;
+    use crate::rng::{Domain, generator};
+
+    /// Returns three nodes that advertise their run ids.
+    fn world() -> World {
+        let mut world = World::builder(1).nodes(3).unchecked().build();
+        world.hosts.attended = true;
+        (0..3).for_each(|node| world.restart(node));
+        world.join_all_through(0);
+        world.run_for(Duration::from_secs(30)).unwrap();
+        assert!(world.node(1).unwrap().local().run_id().is_some());
+        world
+    }
+
+    fn work(world: &mut World) -> FreshWork<'_> {
+        FreshWork {
+            world,
+            nodes: vec![0, 1, 2],
+            rng: generator(1, Domain::Scenario, 0),
+            limit: Duration::from_secs(300),
+            is_audit: false,
+        }
+    }
+
+    #[test]
+    fn a_call_that_outlasts_a_restart_fails() {
+        assert_eq!(work(&mut world()).request_across_restart(), Ok(()));
+
+        // This call stays open, because another node than its receiver restarts.
+        let mut world = world();
+        let mut work = work(&mut world);
+        let (call, _) = work.send_request(0, 2, b"", Duration::MAX).unwrap();
+        let failure = work.restart_ends(call, 1).unwrap_err();
+        assert_eq!(failure.expected, "a restart ends a request at once");
+    }
+
+    #[test]
+    fn a_leave_that_loses_its_reply_fails() {
+        assert_eq!(work(&mut world()).reply_before_leave(), Ok(()));
+
+        // The reply would take 100 s, which is longer than a leave waits for it.
+        let uplink = Uplink {
+            bytes_per_second: 10_000,
+            queue: 4_000,
+        };
+        let mut world = world();
+        (0..3).for_each(|node| world.set_uplink(node, Some(uplink)));
+        let failure = work(&mut world).reply_before_leave().unwrap_err();
+        assert_eq!(failure.expected, "a leave first delivers its replies");
     }
 }
