@@ -16,7 +16,7 @@ use serde::Serialize;
 use serde_json::json;
 use serf_sim::scenario::{Cluster, Report, quantile};
 use serf_sim_report::table::percentile;
-use serf_sim_report::table::{TOO_FEW, seconds, table};
+use serf_sim_report::table::{TOO_FEW, counted, seconds, table};
 use serf_sim_report::{Samples, distributions};
 
 use crate::arguments::{bench_seeds, count, jobs, pair, pairs_text};
@@ -202,7 +202,7 @@ impl Row {
         let what = self.what.to_owned() + &with(self.beside.as_deref());
         let what = match self.failed {
             0 => what,
-            failed => format!("{what} ({failed} seeds FAILED)"),
+            failed => format!("{what} ({} FAILED)", counted(failed, "seed")),
         };
         let mut line = vec![what, self.nodes.to_string(), self.seconds.len().to_string()];
         line.extend(PERCENTILES.map(|(_, share)| seconds(percentile(&self.seconds, share))));

@@ -7,6 +7,8 @@ use crate::results::Results;
 use crate::source::check_writable;
 use crate::{BadInput, Verdict, interrupt};
 
+use serf_sim_report::table::counted;
+
 /// The most seeds that JUnit lists one by one if they passed.
 const MAX_CASES: u64 = 10_000;
 
@@ -89,11 +91,14 @@ fn cases(results: &Results) -> Vec<Case> {
     let unlisted = results.unlisted_failures;
     let passed = results.passed();
     if unlisted > 0 {
-        let failure = format!("{unlisted} more seeds failed");
+        let failure = format!("{} failed", counted(unlisted, "more seed"));
         cases.push(Case::of("later seeds".to_owned(), Some(failure)));
     }
     if unlisted > 0 || passed > MAX_CASES {
-        cases.push(Case::of(format!("{passed} seeds that passed"), None));
+        cases.push(Case::of(
+            format!("{} that passed", counted(passed, "seed")),
+            None,
+        ));
     } else {
         let has_passed = |seed: &u64| results.failures.iter().all(|it| it.seed != *seed);
         let seeds = results.seeds.iter().filter(has_passed);

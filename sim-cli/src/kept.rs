@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serf_sim::scenario::model::{Model, Rate, failure_kind};
 use serf_sim::scenario::{Report, Trial};
-use serf_sim_report::table::heading;
+use serf_sim_report::table::{counted, heading};
 
 use crate::failure::Failed;
 use crate::pool::{Limits, Stop, guarded, run_all, spread};
@@ -67,7 +67,7 @@ impl Options {
             .iter()
             .partition(|failed| failed.wrong.is_undecided());
         if !undecided.is_empty() {
-            errln!("{} undecided runs are not kept", undecided.len());
+            errln!("not kept: {}", counted(undecided.len(), "undecided run"));
         }
         let mut chosen = Vec::new();
         for failed in different_kinds_first(&failures).into_iter().take(self.keep) {
@@ -96,7 +96,7 @@ impl Options {
             errln!("kept {}: it fails with {rate}", path.display());
         }
         if failures.len() > self.keep {
-            errln!("only {} failures are kept; see --keep", self.keep);
+            errln!("kept only {}; see --keep", counted(self.keep, "failure"));
         }
         Ok(())
     }
@@ -238,10 +238,11 @@ impl Kept {
                 format!("{path} still fails with {count} of {seeds} seeds{before}: {expected}");
             return Ok(Some(line));
         }
+        let passed = counted(seeds, "seed");
         match needed {
             _ if !is_complete => return Ok(Some(format!("{path} was interrupted"))),
-            Some(_) => errln!("{path} is fixed: {seeds} seeds passed{before}"),
-            None => errln!("{path}: {seeds} seeds passed, which may be luck{before}"),
+            Some(_) => errln!("{path} is fixed: {passed} passed{before}"),
+            None => errln!("{path}: {passed} passed, which may be luck{before}"),
         }
         Ok(None)
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serf_sim::scenario::model::VERDICTS;
 use serf_sim::scenario::{Report, TAIL};
-use serf_sim_report::table::{TOO_FEW, heading, optional, table};
+use serf_sim_report::table::{TOO_FEW, counted, heading, optional, table};
 
 use crate::coverage::Coverage;
 use crate::distribution::{Numbers, share};
@@ -210,16 +210,19 @@ impl Results {
             *kinds.entry(&failed.wrong.expected).or_default() += 1;
         }
         for (expected, count) in kinds {
-            outln!("  {count} times: {}", heading(expected));
+            outln!("  {}: {}", counted(count, "time"), heading(expected));
         }
         let verdicts = self.checks.get(VERDICTS).into_iter().flatten();
         for (what, seeds) in
             verdicts.filter(|(what, _)| what.ends_with(" violated") || what.ends_with(" undecided"))
         {
-            outln!("  {what} in {seeds} seeds");
+            outln!("  {what} in {}", counted(seeds, "seed"));
         }
         if self.unlisted_failures > 0 {
-            outln!("  {} later failures are not listed", self.unlisted_failures);
+            outln!(
+                "  not listed: {}",
+                counted(self.unlisted_failures, "later failure")
+            );
         }
         for failed in &self.failures {
             outln!("\nseed {} {failed}", failed.seed);
@@ -240,8 +243,8 @@ impl Results {
         let without = self.seeds.len().saturating_sub(numbers.seeds);
         if without > 0 {
             outln!(
-                "{without} seeds were run by an earlier version, which only recorded these \
-                 totals:"
+                "an earlier version ran {}, and only recorded these totals:",
+                counted(without, "seed")
             );
             for (fault, count) in &self.faults {
                 outln!("  {count:>12} {fault}, in all seeds");
@@ -259,7 +262,10 @@ impl Results {
             let start = [heading(name), share(of.seeds, numbers.seeds)];
             rows.push(start.into_iter().chain(tail).collect());
         }
-        outln!("frequency and distribution over {} seeds:", numbers.seeds);
+        outln!(
+            "frequency and distribution over {}:",
+            counted(numbers.seeds, "seed")
+        );
         outln!("{}{TOO_FEW}", table(head, rows));
     }
 }

@@ -83,7 +83,7 @@ fn table(chain: &Chain, origin: f64) -> String {
     let mut note =
         "A branch that drew the fate of these packets anew could still escape.".to_owned();
     if chain.omitted > 0 {
-        note += &format!(" {} more are left out.", chain.omitted);
+        note += &format!(" It leaves out {} more.", chain.omitted);
     }
     let heads = ["time", "from", "to", "content", "fate"];
     figure("The packets of that moment", &note, &grid(heads, rows))

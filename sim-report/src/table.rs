@@ -1,6 +1,19 @@
 //! Plain-text tables.
 
+use std::fmt::Display;
+
 use serf_sim::scenario::quantile;
+
+/// Formats a count with its noun, such as `1 crash` or `2 crashes`.
+pub fn counted(count: impl Display, what: &str) -> String {
+    let count = count.to_string();
+    let plural = match count.as_str() {
+        "1" => "",
+        _ if what.ends_with("sh") => "es",
+        _ => "s",
+    };
+    format!("{count} {what}{plural}")
+}
 
 /// Formats rows with the first column left-aligned and the others right-aligned.
 pub fn columns(rows: &[Vec<String>]) -> String {

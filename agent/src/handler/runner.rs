@@ -22,6 +22,7 @@ use crate::handler::event::AgentEvent;
 use crate::monitoring::telemetry::{HandlerStats, Telemetry};
 use crate::system::sync::lock;
 use crate::system::{secrets, store};
+use crate::text;
 
 /// How long handlers may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -303,7 +304,7 @@ impl Handlers {
                 }
             }
             if let count @ 1.. = state.deferred {
-                tracing::info!(target: "agent", "{count} handler runs are saved for the next start");
+                tracing::info!(target: "agent", "Saved {} for the next start", text::count(count, "handler run"));
             }
         });
     }

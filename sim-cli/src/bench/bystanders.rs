@@ -5,6 +5,7 @@ mod watch;
 
 use serde::Serialize;
 use serf_sim::scenario::{Cluster, Report, Trial};
+use serf_sim_report::table::counted;
 use serf_sim_report::table::table;
 
 use self::cases::{CALM, Roles};
@@ -263,8 +264,8 @@ impl<'a> Row<'a> {
         }
         if self.false_failures > 0 {
             missed.push(format!(
-                "healthy members were marked as failed {} times",
-                self.false_failures
+                "healthy members were marked as failed {}",
+                counted(self.false_failures, "time")
             ));
         }
         missed

@@ -4,6 +4,7 @@
 //! with the same seeds. One test compares their means, and another the shares of seeds above each value.
 
 use serde::{Deserialize, Serialize};
+use serf_sim_report::table::counted;
 use serf_sim_report::table::number;
 
 use super::baseline::{Entry, Series};
@@ -121,7 +122,8 @@ impl Decision {
             decision.verdict = Finding::Undecided;
             decision.seeds_needed = Some(MIN_SEEDS);
             decision.reason = Some(format!(
-                "{seeds} seeds and {seeds_before} in the baseline are too few to show a regression; both need {MIN_SEEDS}"
+                "{} and {seeds_before} in the baseline are too few to show a regression; both need {MIN_SEEDS}",
+                counted(seeds, "seed")
             ));
         } else if decision.verdict == Finding::Unclear && rule.strict {
             decision.verdict = Finding::Undecided;

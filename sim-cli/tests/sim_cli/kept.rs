@@ -16,6 +16,7 @@ fn a_kept_failure_fails_every_sweep_until_it_is_fixed() {
     assert_eq!(code, Some(1), "{errors}");
     let files = Vec::from_iter(std::fs::read_dir(at.join("kept")).unwrap());
     assert_eq!(files.len(), 1, "{errors}");
+    assert!(errors.contains("kept only 1 failure;"), "{errors}");
     let name = files[0].as_ref().unwrap().file_name();
     let path = format!("kept/{}", name.to_str().unwrap());
     let kept = read(at, &path);
@@ -64,7 +65,7 @@ fn an_undecided_run_fails_the_sweep_but_is_not_kept() {
         let line = format!("explore s.toml --seeds 0..2 --failures kept --set {change}");
         let (code, _, errors) = command(at, &line);
         assert_eq!(code, Some(1), "{errors}");
-        assert!(errors.contains("2 undecided runs are not kept"), "{errors}");
+        assert!(errors.contains("not kept: 2 undecided runs"), "{errors}");
         assert_eq!(std::fs::read_dir(at.join("kept")).unwrap().count(), 0);
     }
 }

@@ -146,7 +146,7 @@ fn results_of_the_released_version_open_and_compare() {
     let merged = said(at, &["merge", &zero, &one]);
     assert!(merged.contains("4 of 4 seeds run, 0 failed"), "{merged}");
     assert!(
-        merged.contains("4 seeds were run by an earlier version"),
+        merged.contains("an earlier version ran 4 seeds"),
         "{merged}"
     );
     let json = said(at, &["merge", "--json", &zero, &one]);

@@ -65,7 +65,10 @@ fn a_search_that_cannot_measure_anything_is_refused() {
         ("--figure traffic --limit 5s", "expected a whole number"),
         ("--figure detection --limit 5", "expected a duration"),
         ("--figure detection --set lasts=5s", "1m or more"),
-        ("--figure detection --nodes 2", "fewer than the 1 members"),
+        (
+            "--figure detection --nodes 2",
+            "fewer members than the 1 that",
+        ),
         (
             "--figure traffic --among untouched --tries 2 --set fault.0.network.loss=0.1",
             "anything to measure",

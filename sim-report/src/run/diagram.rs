@@ -7,6 +7,7 @@ use crate::chart::WIDE;
 use crate::chart::svg::{line, text};
 use crate::html::{escaped, figure};
 use crate::names::shortened;
+use crate::table::counted;
 
 const ROW: f64 = 27.0;
 const TOP: f64 = 36.0;
@@ -108,7 +109,7 @@ fn arrow(page: &Page<'_>, step: &Step, (from, to): (f64, f64), y: f64) -> String
 fn note(page: &Page<'_>, chain: &Chain) -> String {
     let mut note = format!("This shows {}.", chain.title);
     if chain.omitted > 0 {
-        note += &format!(" {} more messages are left out.", chain.omitted);
+        note += &format!(" It leaves out {}.", counted(chain.omitted, "more message"));
     }
     let faults = chain.faults.iter().map(|&nth| {
         let fault = &page.scenario.faults[nth];

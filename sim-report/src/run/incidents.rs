@@ -7,6 +7,7 @@ use serf_sim::chronicle::{Excuse, Incident};
 
 use super::Page;
 use crate::html::{escaped, grouped};
+use crate::table::counted;
 
 /// The maximum number of timelines shown.
 const MAX_TIMELINES: usize = 24;
@@ -29,8 +30,8 @@ pub(super) fn all(page: &Page<'_>) -> String {
     let healthy = page.report.tally("false failures").unwrap_or_default();
     let _ = writeln!(
         out,
-        "<p class=\"note\">{} times: {}. Of these, {} were healthy and reachable.</p>",
-        grouped(total),
+        "<p class=\"note\">{}: {}. Of these, {} concerned a healthy and reachable member.</p>",
+        counted(grouped(total), "time"),
         kinds.join(", "),
         grouped(healthy)
     );
@@ -121,11 +122,11 @@ fn chain(out: &mut String, page: &Page<'_>, alike: &[&Incident]) {
         }
     };
     if more > 0 {
-        declared.push_str(&format!(", with {more} more confirmations"));
+        declared.push_str(&format!(", with {}", counted(more, "more confirmation")));
     }
     step(it.declared_at, declared);
     if it.believers > 0 {
-        let text = format!("{} more nodes mark it as failed", it.believers);
+        let text = format!("marked as failed by {}", counted(it.believers, "more node"));
         step(it.believed_at, text);
     }
     if let Some(at) = it.refuted_at {
@@ -158,7 +159,7 @@ fn chain(out: &mut String, page: &Page<'_>, alike: &[&Incident]) {
         let some = some.collect::<Vec<_>>().join(", ");
         let more = match others.len().saturating_sub(MAX_SIMILAR) {
             0 => String::new(),
-            more => format!(", and {} more times", grouped(more as u64)),
+            more => format!(", and {}", counted(grouped(more as u64), "more time")),
         };
         let _ = writeln!(
             out,

@@ -6,7 +6,7 @@ use serf_sim::scenario::quantile;
 use super::Page;
 use crate::chart::scale::TIMES;
 use crate::chart::{Axis, Chart, Line, shown};
-use crate::table::{number, percentile, resolves};
+use crate::table::{counted, number, percentile, resolves};
 
 /// Returns a percentage axis.
 fn share(label: &str) -> Axis<'_> {
@@ -100,15 +100,6 @@ fn steps(label: &str, class: &'static str, points: impl IntoIterator<Item = (f64
     let mut line = Line::new(label, class, [(0.0, 0.0)].into_iter().chain(points));
     line.steps = true;
     line
-}
-
-/// Formats a count with its noun, such as `1 crash` or `2 crashes`.
-fn counted(count: usize, what: &str) -> String {
-    let plural = match what.ends_with("sh") {
-        true => "es",
-        false => "s",
-    };
-    format!("{count} {what}{}", if count == 1 { "" } else { plural })
 }
 
 pub(super) fn shades(page: &Page<'_>) -> Vec<(f64, f64)> {

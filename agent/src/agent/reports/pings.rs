@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::agent::Agent;
+use crate::text;
 
 /// How often to look.
 const EVERY: Duration = Duration::from_secs(10);
@@ -17,9 +18,9 @@ pub(crate) async fn watch(agent: Arc<Agent>) {
             // The message begins like that of HashiCorp's agent.
             tracing::warn!(
                 target: "memberlist",
-                "Got ping for unexpected node, {} times recently: peers associate this address \
+                "Got ping for unexpected node, {} recently: peers associate this address \
                  with another name, possibly that of its previous owner",
-                count - known
+                text::count(count - known, "time")
             );
             known = count;
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serf_tokio::files::SnapshotStatus;
 
 use crate::agent::Agent;
+use crate::text;
 
 /// How often the status of the snapshot is read.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -32,8 +33,8 @@ pub(crate) async fn watch(agent: Arc<Agent>) {
         if status.dropped > known.dropped {
             tracing::warn!(
                 target: "serf",
-                "The snapshot lacks {} changes because the disk is too slow",
-                status.dropped - known.dropped
+                "The snapshot lacks {} because the disk is too slow",
+                text::count(status.dropped - known.dropped, "change")
             );
         }
         known = status;

@@ -7,6 +7,7 @@ use serf_tokio::files::{Store, Transaction};
 
 use super::{STORE_SUFFIX, name_of, with_suffix};
 use crate::system::store::CLUSTER_KEYS;
+use crate::text;
 
 /// Has the path of each copy that was adopted. A setting that stays in the configuration, and then in an
 /// image, must not bring it into a third cluster.
@@ -37,7 +38,8 @@ pub(super) fn adopt(store: &Store, path: &str, node_name: &str) {
     store.write(transaction);
     tracing::warn!(
         target: "agent",
-        "Adopted {keys} cluster keys, with their deletions and the bans, from {path}. They will spread to all members"
+        "Adopted {}, with the deletions and the bans, from {path}. They will spread to all members",
+        text::count(keys, "cluster key")
     );
 }
 

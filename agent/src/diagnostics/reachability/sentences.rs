@@ -45,7 +45,7 @@ pub(super) fn all_clear(evidence: &Evidence) -> String {
         "This agent knows of no broken path of its own.".to_owned()
     } else if reporters.len() < all {
         format!(
-            "All {all} members answer, but only {} of them report their paths. Those know of no broken one.",
+            "All {all} members answer, but the paths are known for only {} of them. None of those is broken.",
             reporters.len()
         )
     } else {

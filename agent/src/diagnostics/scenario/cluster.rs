@@ -7,9 +7,10 @@ use serf_core::{Name, Status, Wires, tags};
 
 use super::file::{File, Member, Position, Seeds};
 use super::seeds::{Seed, is_name};
-use super::{Setup, count, naming, secrets};
+use super::{Setup, naming, secrets};
 use crate::cluster::catalogue::Instance;
 use crate::rpc::protocol::{self as msg, ScenarioResponse};
+use crate::text::count;
 
 /// What [`serf_core::Member::release`] returns for HashiCorp's agents.
 pub(crate) const HASHICORP: &str = "probably HashiCorp";

@@ -18,6 +18,7 @@ use serf_core::tags;
 
 use crate::cluster::seeds::is_source;
 use crate::rpc::protocol::ScenarioResponse;
+use crate::text::count;
 pub(crate) use cluster::{Cluster, HASHICORP, Observed, of_cluster};
 use file::{File, Member, Seeds};
 pub(crate) use seeds::resolve_seeds;
@@ -59,12 +60,6 @@ pub(crate) fn of_size(setup: &Setup, nodes: usize) -> Result<ScenarioResponse, S
         omitted,
     };
     Ok(file.render())
-}
-
-/// Returns a number with its noun, such as `1 member` or `2 members`.
-fn count(number: usize, noun: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{number} {noun}{plural}")
 }
 
 /// Returns a line of the omissions that lists the first of `names`, or `None` if there are none.

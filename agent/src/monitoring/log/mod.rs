@@ -121,7 +121,10 @@ impl Log {
     pub fn install(&self) {
         let log = self.clone();
         STDOUT.mark_gaps(move |count, why| {
-            let text = format!("Dropped {count} log lines after a write error: {why}");
+            let text = format!(
+                "Dropped {} after a write error: {why}",
+                text::count(count, "log line")
+            );
             log.line(Level::Warn, "agent", &text, &[]).printed()
         });
         let _ = tracing::subscriber::set_global_default(Collector(self.clone()));
@@ -181,8 +184,10 @@ impl Log {
             }
             if state.unprinted > 0 {
                 let lost = state.unprinted;
-                let notice =
-                    format!("Dropped {lost} log lines because the output was not read in time");
+                let notice = format!(
+                    "Dropped {} because the output was not read in time",
+                    text::count(lost, "log line")
+                );
                 let notice = self.line(Level::Warn, "agent", &notice, &[]);
                 if state.print(&notice) {
                     state.unprinted = 0;

@@ -14,6 +14,7 @@ use crate::diagnostics::reachability::Reporter;
 use crate::handler::failure::QueryFailures;
 use crate::rpc::codec::Bytes;
 use crate::rpc::protocol::{QueryRecord, QueryRequest, error, query};
+use crate::text;
 use crate::text::refusal;
 
 /// The limit on unresponsive members that the end of a query lists.
@@ -129,8 +130,8 @@ pub(super) async fn pass_on(
         _ = &mut stop => return Ok(()),
     }
     if answers.lost() > 0 {
-        let lost = answers.lost();
-        tracing::warn!(target: "agent.ipc", "Dropped {lost} answers to a query for a slow client");
+        let lost = text::count(answers.lost(), "answer");
+        tracing::warn!(target: "agent.ipc", "Dropped {lost} to a query for a slow client");
     }
     let done = QueryRecord {
         kind: query::DONE.to_owned(),

@@ -21,6 +21,7 @@ use crate::rpc::protocol::{
     LogRecord, LossRecord, Member, MemberEventRecord, QueryEventRecord, UserEventRecord, response,
 };
 use crate::rpc::stream::Sink;
+use crate::text;
 
 /// How long a write to a client may make no progress.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -258,7 +259,8 @@ impl<T> Feed<T> {
         let lost = std::mem::take(&mut self.lost);
         let what = self.what;
         if lost > 0 {
-            tracing::warn!(target: "agent.ipc", "Dropped {lost} {what} records for a slow client");
+            let lost = text::count(lost, &format!("{what} record"));
+            tracing::warn!(target: "agent.ipc", "Dropped {lost} for a slow client");
         }
     }
 }

@@ -185,7 +185,7 @@ impl Chain {
             });
         }
         if self.omitted > 0 {
-            lines.push(format!("{} more messages are left out", self.omitted));
+            lines.push(format!("further messages left out: {}", self.omitted));
         }
         // The names of an exported cluster are remote input.
         lines

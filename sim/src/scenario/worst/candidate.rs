@@ -95,7 +95,7 @@ impl Space {
         let members = Vec::from_iter(running.filter(|&node| Some(node) != victim));
         if budget.members >= members.len() {
             let accepted = format!(
-                "fewer than the {} members that it can strike",
+                "fewer members than the {} that it can strike",
                 members.len()
             );
             return Err(Invalid::new("the budget of faults", budget, &accepted));

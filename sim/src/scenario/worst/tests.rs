@@ -154,7 +154,10 @@ fn the_search_climbs_to_a_planted_harm_and_leaves_only_its_cause() {
 
 #[test]
 fn a_budget_that_the_scenario_cannot_meet_is_refused() {
-    for (budget, reason) in [("6 members", "fewer than the 6"), ("1 link", "the 0 links")] {
+    for (budget, reason) in [
+        ("6 members", "fewer members than the 6"),
+        ("1 link", "the 0 links"),
+    ] {
         let error = Search::new(&model(""), goal(budget), 0).unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
     }

@@ -17,6 +17,7 @@ use super::schedule::{Ending, Host, Next, Schedule};
 use super::view::{self, View};
 use crate::agent::Agent;
 use crate::rpc::protocol::rollout;
+use crate::text;
 use crate::text::list;
 
 /// How often the replies are read and the schedule is consulted.
@@ -68,7 +69,10 @@ impl Coordinator {
         let id = self.header.id.clone();
         let members = self.schedule.count(|stage| stage != Stage::Excluded);
         let name = &self.plan.step.name;
-        let opening = format!("Roll-out {id}: '{name}' on {members} members");
+        let opening = format!(
+            "Roll-out {id}: '{name}' on {}",
+            text::count(members, "member")
+        );
         tracing::info!(target: "agent", "{opening}");
         progress.note(opening).await;
         let ending = self.drive(progress).await;

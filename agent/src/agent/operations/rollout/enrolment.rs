@@ -20,6 +20,7 @@ use crate::agent::Agent;
 use crate::agent::operations::requests::takes_requests;
 use crate::rpc::protocol::{RolloutRecord, RolloutRequest, rollout};
 use crate::system::sync::lock;
+use crate::text;
 use crate::text::list;
 
 /// How long a host has for its reply, which may wait for its disk.
@@ -71,7 +72,7 @@ impl Agent {
         let (able, unable): (Vec<_>, Vec<_>) = hosts.iter().partition(is_able);
         let mut ready = check_hosts(&able, &unable, request.skip_unable);
         if purpose == Purpose::Check {
-            let summary = format!("{} members can take part", able.len());
+            let summary = format!("{} can take part", text::count(able.len(), "member"));
             return ready.map(|()| (rollout::CHECKED.to_owned(), summary));
         }
         if ready.is_ok() && purpose == Purpose::Start {

@@ -10,6 +10,7 @@ use super::messages::{Minimums, Step, TurnOptions};
 use super::view::View;
 use crate::rpc::protocol::RolloutRequest;
 use crate::system::secrets;
+use crate::text;
 
 const MAX_ID_BYTES: usize = 32;
 const MAX_NAME_BYTES: usize = 256;
@@ -195,7 +196,8 @@ impl Plan {
                     && total - own < minimum
                 {
                     return Err(format!(
-                        "'{service}' has {total} instances, and cannot keep {minimum} during the turn of {name}"
+                        "'{service}' has {}, and cannot keep {minimum} during the turn of {name}",
+                        text::count(total, "instance")
                     ));
                 }
             }

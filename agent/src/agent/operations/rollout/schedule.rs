@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::messages::{Purpose, Reply, Stage, Status};
 use super::plan::Options;
 use super::view::{Rank, Sight, View};
+use crate::text;
 use crate::text::list;
 
 #[derive(Debug, Clone)]
@@ -285,7 +286,8 @@ impl Schedule {
             let now = usable.get(service.as_str()).copied().unwrap_or_default();
             if now.saturating_sub(counted(count)) < minimum {
                 return Err(format!(
-                    "'{service}' has {now} usable instances and must keep {minimum}"
+                    "'{service}' has {} and must keep {minimum}",
+                    text::count(now, "usable instance")
                 ));
             }
         }

@@ -17,6 +17,7 @@ use super::view::{self, DRAIN_PREFIX, Sight, View};
 use crate::agent::Agent;
 use crate::discovery::service::WHOLE_HOST;
 use crate::handler::event::AgentEvent;
+use crate::text;
 
 /// How often a host looks at the catalogue or at its checks while it waits for them.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -161,7 +162,8 @@ impl Turn {
             let others: usize = reliable.filter_map(|it| it.serving.get(service)).sum();
             if others < minimum {
                 return Err(format!(
-                    "'{service}' has {others} usable instances elsewhere and must keep {minimum}"
+                    "'{service}' has {} elsewhere and must keep {minimum}",
+                    text::count(others, "usable instance")
                 ));
             }
         }

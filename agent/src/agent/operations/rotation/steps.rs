@@ -115,8 +115,9 @@ impl<C: Cluster> Run<'_, C> {
         let failed = count(Status::Failed);
         if failed >= alive {
             return Err(format!(
-                "this agent may be cut off: it lists {failed} members as failed and only {alive} as \
-                 alive. If they are gone for good, run `serf force-leave`"
+                "this agent may be cut off: it lists {} as failed and only {alive} as \
+                 alive. If they are gone for good, run `serf force-leave`",
+                text::count(failed, "member")
             ));
         }
         let listed = self.list().await?;
