@@ -99,6 +99,29 @@ fn a_member_without_the_primary_key_is_named_until_it_has_it() {
 }
 
 #[test]
+fn the_key_is_named_if_a_new_host_shares_none_with_a_member_that_missed_a_rotation() {
+    let a = Host::start(Which::Ours, "a", None);
+    let mut b = Host::start(Which::Ours, "b", Some(&a));
+    a.agent.wait_for_members(&[("a", "alive"), ("b", "alive")]);
+    b.agent.run(Which::Ours, "leave", &[]);
+    b.agent.process.exit_code();
+    a.agent.wait_for_members(&[("a", "alive"), ("b", "left")]);
+    a.rotate();
+    let (file, join) = (b.scratch.path("keyring"), a.agent.ip.to_string());
+    let args = ["-keyring-file", &file, "-join", &join];
+    b.agent = Agent::start_at(Which::Ours, b.agent.ip, "b", &args);
+    let current = a.scratch.write("current", &format!("[{:?}]", a.keys()[0]));
+    let args = ["-keyring-file", &current, "-join", &join];
+    let new = Agent::start(Which::Ours, "new", &args);
+
+    eventually("the explanation", || {
+        let said = stdout(&new.run(Which::Ours, "reachability", &["-explain"]));
+        let is_true = said.starts_with("The gossip key of b differs") && !said.contains("UDP");
+        is_true.then_some(()).ok_or(said)
+    });
+}
+
+#[test]
 fn a_query_names_the_key_of_a_member_that_it_cannot_reach() {
     // With this profile, the member stays listed for half a minute.
     let asker = Agent::start(Which::Ours, "a", &["-profile=wan", "-encrypt", OLD]);
