@@ -5,7 +5,7 @@
 //!
 //! A build that includes `serf-sim-runtime` with its feature `tokio`, as your tests do, gets types of the same
 //! shape instead. On a simulated node they use that node's network and disk, and anywhere else they call tokio. They
-//! lack the methods that need a descriptor or an option of the operating system, such as `from_std`.
+//! lack the methods that need a descriptor, such as `from_std`, and the rarer options of the operating system.
 
 #![forbid(unsafe_code)]
 
@@ -13,6 +13,7 @@
 mod either;
 #[cfg(feature = "internal")]
 pub mod fs;
+mod keepalive;
 #[cfg(feature = "internal")]
 pub mod net;
 #[cfg(feature = "internal")]
@@ -21,7 +22,11 @@ pub mod simulated;
 /// TCP and UDP sockets, and names.
 #[cfg(not(feature = "internal"))]
 pub mod net {
-    pub use tokio::net::{TcpListener, TcpStream, ToSocketAddrs, UdpSocket, lookup_host, tcp};
+    pub use tokio::net::{
+        TcpListener, TcpSocket, TcpStream, ToSocketAddrs, UdpSocket, lookup_host, tcp,
+    };
+
+    pub use crate::keepalive::set_keepalive;
 }
 
 /// Files and directories.
@@ -30,9 +35,9 @@ pub mod fs {
     pub use std::fs::{FileType, Metadata};
 
     pub use tokio::fs::{
-        DirEntry, File, OpenOptions, ReadDir, copy, create_dir, create_dir_all, metadata, read,
-        read_dir, read_to_string, remove_dir, remove_dir_all, remove_file, rename, try_exists,
-        write,
+        DirEntry, File, OpenOptions, ReadDir, canonicalize, copy, create_dir, create_dir_all,
+        metadata, read, read_dir, read_to_string, remove_dir, remove_dir_all, remove_file, rename,
+        set_permissions, try_exists, write,
     };
 }
 

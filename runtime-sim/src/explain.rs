@@ -29,20 +29,22 @@ pub(crate) fn details(scenario: &Trial, report: &Report, timeline: &Timeline) ->
             text += &format!("\n{line}");
         }
     }
-    if let Some((name, lines)) = traffic_behind(report, timeline) {
-        text += &format!("\nLast traffic of {name}:\n{}", lines.join("\n"));
+    for (title, lines) in traffic_behind(report, timeline) {
+        text += &format!("\n{title}:\n{}", lines.join("\n"));
     }
     text
 }
 
-/// Returns the first node that the failure names, with the last packets that its sockets sent or were sent.
-fn traffic_behind<'a>(report: &'a Report, timeline: &Timeline) -> Option<(&'a str, Vec<String>)> {
-    let mut words = report.failure.as_ref()?.found.split_whitespace();
-    words.find_map(|word| {
-        let word = word.trim_matches(|letter: char| letter.is_ascii_punctuation());
-        let lines = timeline.traffic.get(&Name::new(word).ok()?)?;
-        Some((word, lines.iter().map(ToString::to_string).collect()))
-    })
+/// Returns the titles and lines of the traffic behind a failure, from the first node that it names and that has any.
+fn traffic_behind(report: &Report, timeline: &Timeline) -> Vec<(String, Vec<String>)> {
+    let words = report
+        .failure
+        .iter()
+        .flat_map(|it| it.found.split_whitespace());
+    let words = words.map(|word| word.trim_matches(|letter: char| letter.is_ascii_punctuation()));
+    let names = words.filter_map(|word| Name::new(word).ok());
+    let mut lists = names.map(|name| timeline.traffic.behind(&name));
+    lists.find(|it| !it.is_empty()).unwrap_or_default()
 }
 
 #[cfg(feature = "report")]
@@ -66,9 +68,8 @@ pub(crate) fn write_report(
         "Faults and their nodes",
         &faults(scenario, report),
     ));
-    if let Some((name, lines)) = traffic_behind(report, timeline) {
-        page.sections
-            .push(html::list(&format!("Last traffic of {name}"), &lines));
+    for (title, lines) in traffic_behind(report, timeline) {
+        page.sections.push(html::list(&title, &lines));
     }
     let note = format!(
         "The last {} of {} lines, newest first. SERF_LOG_NODE selects nodes, and SERF_LOG=debug adds lines.",

@@ -59,6 +59,14 @@ impl File {
         }
     }
 
+    /// Returns another handle, which shares the position in the file.
+    pub async fn try_clone(&self) -> io::Result<Self> {
+        Ok(Self(match &self.0 {
+            Real(file) => Real(file.try_clone().await?),
+            Simulated(file) => Simulated(file.try_clone().await?),
+        }))
+    }
+
     /// Waits until all earlier writes would survive a power loss.
     pub async fn sync_all(&self) -> io::Result<()> {
         either!(&self.0, it => it.sync_all().await)

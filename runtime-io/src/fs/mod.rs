@@ -3,8 +3,9 @@
 mod directory;
 mod file;
 
+use std::fs::Permissions;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub use self::directory::{DirEntry, FileType, Metadata, ReadDir, metadata, read_dir};
 pub use self::file::{File, OpenOptions};
@@ -25,6 +26,8 @@ macro_rules! on_one_path {
 }
 
 on_one_path! {
+    /// Returns the absolute form of a path that exists.
+    canonicalize -> PathBuf;
     /// Creates a directory.
     create_dir -> ();
     /// Creates a directory and its missing parents.
@@ -74,4 +77,12 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
         Some(host) => host.on_disk(move |volume| volume.rename(&from, &to)).await,
         None => tokio::fs::rename(from, to).await,
     }
+}
+
+/// Sets the permissions of a file or a directory. A simulation ignores them.
+pub async fn set_permissions(path: impl AsRef<Path>, permissions: Permissions) -> io::Result<()> {
+    if Host::current().is_none() {
+        return tokio::fs::set_permissions(path, permissions).await;
+    }
+    metadata(path).await.map(drop)
 }

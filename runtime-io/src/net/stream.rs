@@ -1,20 +1,21 @@
 //! A TCP connection.
 
 use std::io;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use super::ToSocketAddrs;
+use super::methods::{common_methods, reading_methods, writing_methods};
 use super::names::{no_address, resolve};
 use super::tcp::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
 use crate::either::Either::{self, Real, Simulated};
 use crate::either::{delegate_read, delegate_write, either};
-use crate::simulated::{Host, Stream};
+use crate::simulated::{Host, Options, Stream};
 
 /// Like [`tokio::net::TcpStream`].
 #[derive(Debug)]
-pub struct TcpStream(pub(super) Either<tokio::net::TcpStream, Stream>);
+pub struct TcpStream(pub(crate) Either<tokio::net::TcpStream, Stream>);
 
 impl TcpStream {
     /// Connects to the first of these addresses that accepts.
@@ -27,7 +28,7 @@ impl TcpStream {
         };
         let mut last_error = None;
         for addr in addrs {
-            match Stream::connect(&host, addr).await {
+            match Stream::connect(&host, None, addr, Options::default()).await {
                 Ok(stream) => return Ok(Self(Simulated(stream))),
                 Err(error) => last_error = Some(error),
             }
@@ -63,15 +64,9 @@ impl TcpStream {
         }
     }
 
-    /// Returns the local address.
-    pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        either!(&self.0, it => it.local_addr())
-    }
-
-    /// Returns the peer's address.
-    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        either!(&self.0, it => it.peer_addr())
-    }
+    common_methods!();
+    reading_methods!();
+    writing_methods!();
 
     /// Returns whether small writes are sent at once.
     pub fn nodelay(&self) -> io::Result<bool> {
@@ -83,29 +78,30 @@ impl TcpStream {
         either!(&self.0, it => it.set_nodelay(nodelay))
     }
 
-    /// Waits for bytes, and returns them without removing them.
-    pub async fn peek(&self, buf: &mut [u8]) -> io::Result<usize> {
-        either!(&self.0, it => it.peek(buf).await)
+    /// Sets how long closing waits for unsent bytes. With zero it resets the connection, and a simulation ignores other times.
+    #[allow(deprecated, reason = "services still call it")]
+    pub fn set_linger(&self, time: Option<Duration>) -> io::Result<()> {
+        either!(&self.0, it => it.set_linger(time))
     }
 
-    /// Waits until a read may succeed.
-    pub async fn readable(&self) -> io::Result<()> {
-        either!(&self.0, it => it.readable().await)
+    /// Makes closing reset the connection.
+    pub fn set_zero_linger(&self) -> io::Result<()> {
+        self.set_linger(Some(Duration::ZERO))
     }
 
-    /// Reads what has arrived, or fails with `WouldBlock`.
-    pub fn try_read(&self, buf: &mut [u8]) -> io::Result<usize> {
-        either!(&self.0, it => it.try_read(buf))
+    /// Takes the error that no call has reported yet.
+    pub fn take_error(&self) -> io::Result<Option<io::Error>> {
+        either!(&self.0, it => it.take_error())
     }
 
-    /// Waits until a write may succeed.
-    pub async fn writable(&self) -> io::Result<()> {
-        either!(&self.0, it => it.writable().await)
+    /// Polls whether a read may succeed.
+    pub fn poll_read_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(&self.0, it => it.poll_read_ready(cx))
     }
 
-    /// Writes what fits, or fails with `WouldBlock`.
-    pub fn try_write(&self, buf: &[u8]) -> io::Result<usize> {
-        either!(&self.0, it => it.try_write(buf))
+    /// Polls whether a write may succeed.
+    pub fn poll_write_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(&self.0, it => it.poll_write_ready(cx))
     }
 }
 

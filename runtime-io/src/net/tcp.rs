@@ -1,13 +1,15 @@
-//! The halves of a [`TcpStream`](super::TcpStream).
+//! The halves of a [`TcpStream`].
 
-use std::io;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::{error, fmt, io};
 
 use tokio::net::tcp;
 
-use crate::either::{Either, delegate_read, delegate_write, either};
+use super::TcpStream;
+use super::methods::{common_methods, reading_methods, writing_methods};
+use crate::either::Either::{self, Real, Simulated};
+use crate::either::{delegate_read, delegate_write, either};
 use crate::simulated::Stream;
 
 /// Like [`tokio::net::tcp::ReadHalf`].
@@ -27,100 +29,48 @@ pub struct OwnedReadHalf(pub(super) Either<tcp::OwnedReadHalf, Stream>);
 pub struct OwnedWriteHalf(pub(super) Either<tcp::OwnedWriteHalf, Stream>);
 
 impl ReadHalf<'_> {
-    /// Returns the local address.
-    pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        either!(&self.0, it => it.local_addr())
-    }
-
-    /// Returns the peer's address.
-    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        either!(&self.0, it => it.peer_addr())
-    }
-
-    /// Waits for bytes, and returns them without removing them.
-    pub async fn peek(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        either!(&mut self.0, it => it.peek(buf).await)
-    }
-
-    /// Waits until a read may succeed.
-    pub async fn readable(&self) -> io::Result<()> {
-        either!(&self.0, it => it.readable().await)
-    }
-
-    /// Reads what has arrived, or fails with `WouldBlock`.
-    pub fn try_read(&self, buf: &mut [u8]) -> io::Result<usize> {
-        either!(&self.0, it => it.try_read(buf))
-    }
+    common_methods!();
+    reading_methods!(mut);
 }
 
 impl WriteHalf<'_> {
-    /// Returns the local address.
-    pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        either!(&self.0, it => it.local_addr())
-    }
-
-    /// Returns the peer's address.
-    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        either!(&self.0, it => it.peer_addr())
-    }
-
-    /// Waits until a write may succeed.
-    pub async fn writable(&self) -> io::Result<()> {
-        either!(&self.0, it => it.writable().await)
-    }
-
-    /// Writes what fits, or fails with `WouldBlock`.
-    pub fn try_write(&self, buf: &[u8]) -> io::Result<usize> {
-        either!(&self.0, it => it.try_write(buf))
-    }
+    common_methods!();
+    writing_methods!();
 }
 
 impl OwnedReadHalf {
-    /// Returns the local address.
-    pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        either!(&self.0, it => it.local_addr())
-    }
+    common_methods!();
+    reading_methods!(mut);
 
-    /// Returns the peer's address.
-    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        either!(&self.0, it => it.peer_addr())
-    }
-
-    /// Waits for bytes, and returns them without removing them.
-    pub async fn peek(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        either!(&mut self.0, it => it.peek(buf).await)
-    }
-
-    /// Waits until a read may succeed.
-    pub async fn readable(&self) -> io::Result<()> {
-        either!(&self.0, it => it.readable().await)
-    }
-
-    /// Reads what has arrived, or fails with `WouldBlock`.
-    pub fn try_read(&self, buf: &mut [u8]) -> io::Result<usize> {
-        either!(&self.0, it => it.try_read(buf))
+    /// Puts the stream together again. This fails unless both halves are from the same one.
+    pub fn reunite(self, other: OwnedWriteHalf) -> Result<TcpStream, ReuniteError> {
+        let (read, write) = match (self.0, other.0) {
+            (Real(read), Real(write)) => match read.reunite(write) {
+                Ok(stream) => return Ok(TcpStream(Real(stream))),
+                Err(tcp::ReuniteError(read, write)) => (Real(read), Real(write)),
+            },
+            (Simulated(read), Simulated(write)) if read.is_half_of(&write) => {
+                write.forget();
+                return Ok(TcpStream(Simulated(read)));
+            }
+            halves => halves,
+        };
+        Err(ReuniteError(Self(read), OwnedWriteHalf(write)))
     }
 }
 
 impl OwnedWriteHalf {
-    /// Returns the local address.
-    pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        either!(&self.0, it => it.local_addr())
+    common_methods!();
+    writing_methods!();
+
+    /// Puts the stream together again. This fails unless both halves are from the same one.
+    pub fn reunite(self, other: OwnedReadHalf) -> Result<TcpStream, ReuniteError> {
+        other.reunite(self)
     }
 
-    /// Returns the peer's address.
-    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        either!(&self.0, it => it.peer_addr())
-    }
-
-    /// Waits until a write may succeed.
-    pub async fn writable(&self) -> io::Result<()> {
-        either!(&self.0, it => it.writable().await)
-    }
-
-    /// Writes what fits, or fails with `WouldBlock`.
-    pub fn try_write(&self, buf: &[u8]) -> io::Result<usize> {
-        either!(&self.0, it => it.try_write(buf))
+    /// Drops this half without ending its direction.
+    pub fn forget(self) {
+        either!(self.0, it => it.forget());
     }
 }
 
@@ -128,3 +78,16 @@ delegate_read!(ReadHalf<'_>);
 delegate_write!(WriteHalf<'_>);
 delegate_read!(OwnedReadHalf);
 delegate_write!(OwnedWriteHalf);
+
+/// Like [`tokio::net::tcp::ReuniteError`].
+#[derive(Debug)]
+#[allow(clippy::exhaustive_structs, reason = "as in tokio")]
+pub struct ReuniteError(pub OwnedReadHalf, pub OwnedWriteHalf);
+
+impl fmt::Display for ReuniteError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the halves belong to different streams")
+    }
+}
+
+impl error::Error for ReuniteError {}

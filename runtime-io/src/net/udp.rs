@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
+use bytes::BufMut;
 use tokio::io::ReadBuf;
 
 use super::ToSocketAddrs;
@@ -69,6 +70,14 @@ impl UdpSocket {
         either!(&self.0, it => it.try_send_to(buf, target))
     }
 
+    /// Polls to send a datagram to the peer.
+    pub fn poll_send(&self, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        match &self.0 {
+            Real(socket) => socket.poll_send(cx, buf),
+            Simulated(socket) => Poll::Ready(socket.try_send(buf)),
+        }
+    }
+
     /// Polls to send a datagram.
     pub fn poll_send_to(
         &self,
@@ -76,7 +85,10 @@ impl UdpSocket {
         buf: &[u8],
         target: SocketAddr,
     ) -> Poll<io::Result<usize>> {
-        either!(&self.0, it => it.poll_send_to(cx, buf, target))
+        match &self.0 {
+            Real(socket) => socket.poll_send_to(cx, buf, target),
+            Simulated(socket) => Poll::Ready(socket.try_send_to(buf, target)),
+        }
     }
 
     /// Waits for a datagram, and drops what does not fit. This method is cancel safe.
@@ -89,6 +101,21 @@ impl UdpSocket {
         either!(&self.0, it => it.recv_from(buf).await)
     }
 
+    /// Like [`recv`](Self::recv), but appends to a buffer.
+    pub async fn recv_buf<B: BufMut>(&self, buf: &mut B) -> io::Result<usize> {
+        Ok(self.recv_buf_from(buf).await?.0)
+    }
+
+    /// Like [`recv_from`](Self::recv_from), but appends to a buffer.
+    pub async fn recv_buf_from<B: BufMut>(&self, buf: &mut B) -> io::Result<(usize, SocketAddr)> {
+        either!(&self.0, it => it.recv_buf_from(buf).await)
+    }
+
+    /// Like [`recv_from`](Self::recv_from), but leaves the datagram for the next call.
+    pub async fn peek_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        either!(&self.0, it => it.peek_from(buf).await)
+    }
+
     /// Like [`recv`](Self::recv), but fails with `WouldBlock` instead of waiting.
     pub fn try_recv(&self, buf: &mut [u8]) -> io::Result<usize> {
         either!(&self.0, it => it.try_recv(buf))
@@ -97,6 +124,11 @@ impl UdpSocket {
     /// Like [`recv_from`](Self::recv_from), but fails with `WouldBlock` instead of waiting.
     pub fn try_recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         either!(&self.0, it => it.try_recv_from(buf))
+    }
+
+    /// Polls for a datagram.
+    pub fn poll_recv(&self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.poll_recv_from(cx, buf).map_ok(drop)
     }
 
     /// Polls for a datagram, and returns its sender.

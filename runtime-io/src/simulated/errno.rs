@@ -18,6 +18,7 @@ impl Errno {
     pub(super) const NOT_EMPTY: Self = Self(39, ErrorKind::DirectoryNotEmpty);
     pub(super) const NO_DESTINATION: Self = Self(89, ErrorKind::Other);
     pub(super) const TOO_LONG: Self = Self(90, ErrorKind::Other);
+    pub(super) const OTHER_FAMILY: Self = Self(97, ErrorKind::Other);
     pub(super) const ADDRESS_IN_USE: Self = Self(98, ErrorKind::AddrInUse);
     pub(super) const NO_SUCH_ADDRESS: Self = Self(99, ErrorKind::AddrNotAvailable);
     pub(super) const RESET: Self = Self(104, ErrorKind::ConnectionReset);

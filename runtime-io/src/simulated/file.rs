@@ -5,7 +5,7 @@ use std::io::{self, IoSlice, SeekFrom};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -90,15 +90,12 @@ impl Host {
     }
 }
 
-/// The position after a write or a seek, and its error.
-type Moved = (u64, Option<Errno>);
-
 /// What the file is doing in the background. As in tokio, that is one thing at a time.
 #[derive(Debug)]
 enum Task {
     Read(Receiver<()>),
-    Write(Receiver<Moved>),
-    Seek(Receiver<Moved>),
+    Write(Receiver<Option<Errno>>),
+    Seek(Receiver<Option<Errno>>),
 }
 
 /// A task that has ended, and its error.
@@ -109,28 +106,19 @@ enum Ended {
 }
 
 #[derive(Debug, Default)]
-struct Cursor {
-    position: u64,
+struct Background {
     task: Option<Task>,
     /// The error of a write that nobody has asked about yet.
     write_error: Option<Errno>,
 }
 
-impl Cursor {
+impl Background {
     fn poll_task(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Ended>>> {
-        let mut moved = |(position, error): Moved| {
-            self.position = position;
-            error
-        };
         let result = match &mut self.task {
             None => return Poll::Ready(Ok(None)),
             Some(Task::Read(task)) => ready!(Pin::new(task).poll(cx)).map(|()| Ended::Read),
-            Some(Task::Write(task)) => {
-                ready!(Pin::new(task).poll(cx)).map(|it| Ended::Write(moved(it)))
-            }
-            Some(Task::Seek(task)) => {
-                ready!(Pin::new(task).poll(cx)).map(|it| Ended::Seek(moved(it)))
-            }
+            Some(Task::Write(task)) => ready!(Pin::new(task).poll(cx)).map(Ended::Write),
+            Some(Task::Seek(task)) => ready!(Pin::new(task).poll(cx)).map(Ended::Seek),
         };
         self.task = None;
         Poll::Ready(result.map(Some).map_err(|_| ended()))
@@ -160,7 +148,9 @@ pub(crate) struct OpenFile {
     host: Host,
     inode: Inode,
     access: Access,
-    cursor: Mutex<Cursor>,
+    /// Clones of the handle share it.
+    position: Arc<Mutex<u64>>,
+    background: Mutex<Background>,
 }
 
 impl OpenFile {
@@ -172,7 +162,20 @@ impl OpenFile {
             host,
             inode,
             access,
-            cursor: Mutex::default(),
+            position: Arc::default(),
+            background: Mutex::default(),
+        })
+    }
+
+    pub(crate) async fn try_clone(&self) -> io::Result<Self> {
+        self.idle().await?;
+        self.host.on_disk(|_| Ok(())).await?;
+        Ok(Self {
+            host: self.host.clone(),
+            inode: self.inode.clone(),
+            access: self.access,
+            position: Arc::clone(&self.position),
+            background: Mutex::default(),
         })
     }
 
@@ -214,7 +217,7 @@ impl OpenFile {
     }
 
     async fn idle(&self) -> io::Result<()> {
-        poll_fn(|cx| lock(&self.cursor).poll_idle(cx))
+        poll_fn(|cx| lock(&self.background).poll_idle(cx))
             .await
             .map(drop)
     }
@@ -226,25 +229,26 @@ impl AsyncRead for OpenFile {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let mut cursor = lock(&self.cursor);
+        let mut background = lock(&self.background);
         // The bytes are copied when the time is over, so a read that is cancelled takes none.
-        while !matches!(ready!(cursor.poll_idle(cx))?, Some(Ended::Read)) {
+        while !matches!(ready!(background.poll_idle(cx))?, Some(Ended::Read)) {
             if buf.remaining() == 0 {
                 return Poll::Ready(Ok(()));
             }
             let time = transfer_time(buf.remaining().min(self.inode.len()));
-            cursor.task = Some(Task::Read(self.host.begin(time, |_| ())));
+            background.task = Some(Task::Read(self.host.begin(time, |_| ())));
         }
         if !self.access.read {
             return Poll::Ready(Err(Errno::BAD_DESCRIPTOR.into()));
         }
-        let offset = usize::try_from(cursor.position).unwrap_or(usize::MAX);
+        let mut position = lock(&self.position);
+        let offset = usize::try_from(*position).unwrap_or(usize::MAX);
         let len = self.inode.read(offset, |bytes| {
             let len = bytes.len().min(buf.remaining());
             buf.put_slice(&bytes[..len]);
             len
         })?;
-        cursor.position += len as u64;
+        *position += len as u64;
         Poll::Ready(Ok(()))
     }
 }
@@ -263,27 +267,27 @@ impl AsyncWrite for OpenFile {
         cx: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let mut cursor = lock(&self.cursor);
-        ready!(cursor.poll_flush(cx))?;
+        let mut background = lock(&self.background);
+        ready!(background.poll_flush(cx))?;
         let mut bytes = Vec::new();
         for buf in bufs {
             bytes.extend_from_slice(&buf[..buf.len().min(MAX_WRITE - bytes.len())]);
         }
         let len = bytes.len();
-        let (inode, access, position) = (self.inode.clone(), self.access, cursor.position);
+        let (inode, access) = (self.inode.clone(), self.access);
+        let position = Arc::clone(&self.position);
         let write = move |volume: &mut Volume| {
             if len == 0 || !access.writes() {
-                return (position, (len > 0).then_some(Errno::BAD_DESCRIPTOR));
+                return (len > 0).then_some(Errno::BAD_DESCRIPTOR);
             }
-            let chosen = usize::try_from(position).unwrap_or(usize::MAX);
+            let mut position = lock(&position);
+            let chosen = usize::try_from(*position).unwrap_or(usize::MAX);
             let offset = if access.append { inode.len() } else { chosen };
             let written = volume.write(&inode, offset, bytes);
-            (
-                (offset + written) as u64,
-                (written < len).then_some(Errno::NO_SPACE),
-            )
+            *position = (offset + written) as u64;
+            (written < len).then_some(Errno::NO_SPACE)
         };
-        cursor.task = Some(Task::Write(self.host.begin(transfer_time(len), write)));
+        background.task = Some(Task::Write(self.host.begin(transfer_time(len), write)));
         Poll::Ready(Ok(len))
     }
 
@@ -292,7 +296,7 @@ impl AsyncWrite for OpenFile {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        lock(&self.cursor).poll_flush(cx)
+        lock(&self.background).poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -302,29 +306,31 @@ impl AsyncWrite for OpenFile {
 
 impl AsyncSeek for OpenFile {
     fn start_seek(self: Pin<&mut Self>, target: SeekFrom) -> io::Result<()> {
-        let mut cursor = lock(&self.cursor);
-        if cursor.task.is_some() {
+        let mut background = lock(&self.background);
+        if background.task.is_some() {
             return Err(io::Error::other("another operation on the file is pending"));
         }
-        let (inode, position) = (self.inode.clone(), cursor.position);
+        let (inode, position) = (self.inode.clone(), Arc::clone(&self.position));
         let seek = move |_: &mut Volume| {
+            let mut position = lock(&position);
             let reached = match target {
                 SeekFrom::Start(offset) => Some(offset),
                 SeekFrom::Current(offset) => position.checked_add_signed(offset),
                 SeekFrom::End(offset) => (inode.len() as u64).checked_add_signed(offset),
             };
             let reached = reached.filter(|&it| i64::try_from(it).is_ok());
-            reached.map_or((position, Some(Errno::INVALID)), |it| (it, None))
+            *position = reached.unwrap_or(*position);
+            reached.is_none().then_some(Errno::INVALID)
         };
-        cursor.task = Some(Task::Seek(self.host.begin(Duration::ZERO, seek)));
+        background.task = Some(Task::Seek(self.host.begin(Duration::ZERO, seek)));
         Ok(())
     }
 
     fn poll_complete(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<u64>> {
-        let mut cursor = lock(&self.cursor);
-        Poll::Ready(match ready!(cursor.poll_idle(cx))? {
+        let mut background = lock(&self.background);
+        Poll::Ready(match ready!(background.poll_idle(cx))? {
             Some(Ended::Seek(Some(error))) => Err(error.into()),
-            _ => Ok(cursor.position),
+            _ => Ok(*lock(&self.position)),
         })
     }
 }

@@ -67,7 +67,7 @@ struct Job {
 }
 
 pub(super) struct State {
-    now: Instant,
+    pub(super) now: Instant,
     /// By their time, and then in the order of their creation.
     jobs: BTreeMap<(Instant, u64), Job>,
     next_job: u64,
@@ -274,10 +274,14 @@ pub(super) fn ended() -> io::Error {
 pub(super) struct Waiters(Vec<Waker>);
 
 impl Waiters {
-    pub(super) fn wait<T>(&mut self, cx: &Context<'_>) -> Poll<T> {
+    pub(super) fn add(&mut self, cx: &Context<'_>) {
         if !self.0.iter().any(|waker| waker.will_wake(cx.waker())) {
             self.0.push(cx.waker().clone());
         }
+    }
+
+    pub(super) fn wait<T>(&mut self, cx: &Context<'_>) -> Poll<T> {
+        self.add(cx);
         Poll::Pending
     }
 

@@ -6,7 +6,11 @@ use std::task::{Context, Poll};
 
 use super::host::{Host, ended};
 use super::stream::Stream;
-use super::tcp::Backlog;
+use super::tcp::{Backlog, Options};
+
+/// The backlog of tokio's `bind`, and the longest that Linux allows.
+const BACKLOG: u32 = 128;
+const MOST_BACKLOG: u32 = 4_096;
 
 #[derive(Debug)]
 pub(crate) struct Listener {
@@ -16,11 +20,23 @@ pub(crate) struct Listener {
 
 impl Listener {
     pub(crate) fn bind(host: &Host, addr: SocketAddr) -> io::Result<Self> {
-        let state = &mut *host.lock();
-        let addr = state
-            .ports
-            .bind(addr, state.tcp.listeners.keys().copied())?;
-        state.tcp.listeners.insert(addr, Backlog::default());
+        Self::listen(host, addr, BACKLOG, Options::default())
+    }
+
+    pub(super) fn listen(
+        host: &Host,
+        addr: SocketAddr,
+        backlog: u32,
+        options: Options,
+    ) -> io::Result<Self> {
+        let mut state = host.lock();
+        let addr = state.free_tcp_address(addr)?;
+        let backlog = Backlog {
+            limit: backlog.min(MOST_BACKLOG) as usize,
+            options,
+            ..Backlog::default()
+        };
+        state.tcp.listeners.insert(addr, backlog);
         let host = host.clone();
         Ok(Self { host, addr })
     }

@@ -4,7 +4,8 @@
 //!
 //! - `host`: the state of one process, its timers, and which host is the current one
 //! - `ports`, `errno`: the addresses of sockets; the errors of Linux
-//! - `tcp`, `stream`, `listener`: the connections of a host; the handles to them
+//! - `tcp`, `probes`: the connections of a host; how it asks after their peers
+//! - `unconnected`, `stream`, `listener`: the handles to its TCP sockets
 //! - `udp`: its datagram sockets
 //! - `volume`, `content`, `file`: the tree of its disk; the bytes of one file; the handle to that
 
@@ -14,9 +15,11 @@ mod file;
 mod host;
 mod listener;
 mod ports;
+mod probes;
 mod stream;
 mod tcp;
 mod udp;
+mod unconnected;
 mod volume;
 
 pub(crate) use self::content::Status;
@@ -24,5 +27,7 @@ pub(crate) use self::file::OpenFile;
 pub use self::host::{Ending, Host, Names, Scope, Setup};
 pub(crate) use self::listener::Listener;
 pub(crate) use self::stream::Stream;
+pub(crate) use self::tcp::Options;
 pub(crate) use self::udp::Datagrams;
+pub(crate) use self::unconnected::Unconnected;
 pub(crate) use self::volume::{Access, Volume};

@@ -56,13 +56,16 @@ impl Ports {
         found.ok_or(Errno::ADDRESS_IN_USE)
     }
 
-    /// Returns the address from which the host sends to `to`.
-    pub(super) fn source_for(&self, to: IpAddr) -> IpAddr {
-        match to {
-            IpAddr::V4(ip) if ip.is_loopback() => Ipv4Addr::LOCALHOST.into(),
-            IpAddr::V6(ip) if ip.is_loopback() => to,
+    /// Returns the address from which a socket sends to `to`. One on the loopback reaches no other host.
+    pub(super) fn source(&self, bound: SocketAddr, to: IpAddr) -> Result<SocketAddr, Errno> {
+        let ip = match (bound.ip(), to) {
+            (ip, _) if ip.is_loopback() && !self.is_own(to) => return Err(Errno::INVALID),
+            (ip, _) if !ip.is_unspecified() => ip,
+            (_, IpAddr::V4(ip)) if ip.is_loopback() => Ipv4Addr::LOCALHOST.into(),
+            (_, IpAddr::V6(ip)) if ip.is_loopback() => to,
             _ => self.node.ip(),
-        }
+        };
+        Ok((ip, bound.port()).into())
     }
 }
 

@@ -6,14 +6,17 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
+use bytes::BufMut;
 use serf_sim::hosting::{End, Signal};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 
 use super::errno::Errno;
 use super::host::{Host, ended};
 use super::ports::destination;
-use super::tcp::{Connection, Phase, ROOM};
+use super::probes::Keepalive;
+use super::tcp::{Connection, Options, Phase, ROOM};
 
 /// Closes its connection when it is dropped.
 #[derive(Debug)]
@@ -43,8 +46,13 @@ impl Stream {
         }
     }
 
-    pub(crate) async fn connect(host: &Host, to: SocketAddr) -> io::Result<Self> {
-        let end = host.lock().dial(destination(to));
+    pub(crate) async fn connect(
+        host: &Host,
+        bound: Option<SocketAddr>,
+        to: SocketAddr,
+        options: Options,
+    ) -> io::Result<Self> {
+        let end = host.lock().dial(bound, destination(to), options)?;
         let stream = Self::new(host.clone(), end);
         let answer = poll_fn(|cx| {
             stream.with(|connection| match connection.phase {
@@ -61,6 +69,15 @@ impl Stream {
         self
     }
 
+    pub(crate) fn is_half_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.socket, &other.socket)
+    }
+
+    /// Drops a writing half without ending its direction.
+    pub(crate) fn forget(mut self) {
+        self.finishes_on_drop = false;
+    }
+
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.with(|connection| connection.local)
     }
@@ -71,33 +88,82 @@ impl Stream {
     }
 
     pub(crate) fn nodelay(&self) -> io::Result<bool> {
-        self.with(|connection| connection.nodelay)
+        self.with(|connection| connection.options.nodelay)
     }
 
     pub(crate) fn set_nodelay(&self, nodelay: bool) -> io::Result<()> {
-        self.with(|connection| connection.nodelay = nodelay)
+        self.with(|connection| connection.options.nodelay = nodelay)
+    }
+
+    pub(crate) fn set_linger(&self, time: Option<Duration>) -> io::Result<()> {
+        let resets = time.is_some_and(|time| time.as_secs() == 0);
+        self.with(|connection| connection.options.resets_on_close = resets)
+    }
+
+    pub(crate) fn set_keepalive(
+        &self,
+        idle: Duration,
+        interval: Duration,
+        probes: u32,
+    ) -> io::Result<()> {
+        let keepalive = Keepalive::new(idle, interval, probes)?;
+        self.with(|connection| connection.options.keepalive = Some(keepalive))?;
+        self.socket.host.lock().keep_alive(self.socket.end);
+        Ok(())
+    }
+
+    pub(crate) fn take_error(&self) -> io::Result<Option<io::Error>> {
+        self.with(|connection| connection.error.take().map(io::Error::from))
+    }
+
+    pub(crate) async fn ready(&self, interest: Interest) -> io::Result<Ready> {
+        poll_fn(|cx| self.poll_ready(cx, interest)).await
     }
 
     pub(crate) async fn readable(&self) -> io::Result<()> {
-        poll_fn(|cx| self.poll_readable(cx)).await
+        poll_fn(|cx| self.poll_read_ready(cx)).await
     }
 
     pub(crate) async fn writable(&self) -> io::Result<()> {
-        poll_fn(|cx| self.poll_writable(cx)).await
+        poll_fn(|cx| self.poll_write_ready(cx)).await
     }
 
     pub(crate) async fn peek(&self, buf: &mut [u8]) -> io::Result<usize> {
-        self.readable().await?;
         let buf = &mut ReadBuf::new(buf);
-        Ok(self.with(|connection| copy_unread(connection, buf))??)
+        poll_fn(|cx| self.poll_peek(cx, buf)).await
+    }
+
+    pub(crate) fn poll_peek(
+        &self,
+        cx: &Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_read_ready(cx))?;
+        Poll::Ready(Ok(self.with(|connection| copy_unread(connection, buf))??))
     }
 
     pub(crate) fn try_read(&self, buf: &mut [u8]) -> io::Result<usize> {
         self.read(&mut ReadBuf::new(buf))
     }
 
+    pub(crate) fn try_read_buf(&self, buf: &mut impl BufMut) -> io::Result<usize> {
+        let unread = self.with(|connection| connection.unread.len())?;
+        let mut bytes = vec![0; buf.chunk_mut().len().min(unread)];
+        let len = self.try_read(&mut bytes)?;
+        buf.put_slice(&bytes[..len]);
+        Ok(len)
+    }
+
     pub(crate) fn try_write(&self, buf: &[u8]) -> io::Result<usize> {
-        self.write(&[IoSlice::new(buf)])
+        self.try_write_vectored(&[IoSlice::new(buf)])
+    }
+
+    pub(crate) fn poll_read_ready(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_ready(cx, Interest::READABLE).map_ok(drop)
+    }
+
+    pub(crate) fn poll_write_ready(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_ready(cx, Interest::WRITABLE).map_ok(drop)
     }
 
     fn with<T>(&self, access: impl FnOnce(&mut Connection) -> T) -> io::Result<T> {
@@ -110,21 +176,19 @@ impl Stream {
         self.socket.host.lock().signal(self.socket.end, signal);
     }
 
-    fn poll_readable(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
-        self.with(|it| {
-            if it.unread.is_empty() && !it.has_peer_finished && it.phase != Phase::Broken {
-                return it.readers.wait(cx);
+    fn poll_ready(&self, cx: &Context<'_>, interest: Interest) -> Poll<io::Result<Ready>> {
+        self.with(|connection| {
+            let ready = readiness(connection, interest);
+            if !ready.is_empty() {
+                return Poll::Ready(Ok(ready));
             }
-            Poll::Ready(Ok(()))
-        })?
-    }
-
-    fn poll_writable(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
-        self.with(|it| {
-            if it.room == 0 && !it.has_finished && it.phase != Phase::Broken {
-                return it.writers.wait(cx);
+            if interest.is_readable() {
+                connection.readers.add(cx);
             }
-            Poll::Ready(Ok(()))
+            if interest.is_writable() {
+                connection.writers.add(cx);
+            }
+            Poll::Pending
         })?
     }
 
@@ -143,7 +207,7 @@ impl Stream {
         Ok(len)
     }
 
-    fn write(&self, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
+    pub(crate) fn try_write_vectored(&self, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
         let bytes = self.with(|connection| {
             if connection.has_finished || connection.phase == Phase::Broken {
                 return Err(connection.error.take().unwrap_or(Errno::BROKEN_PIPE));
@@ -180,6 +244,23 @@ impl Stream {
     }
 }
 
+fn readiness(connection: &Connection, interest: Interest) -> Ready {
+    let is_broken = connection.phase == Phase::Broken;
+    let (reads, writes) = (interest.is_readable(), interest.is_writable());
+    let mut ready = Ready::EMPTY;
+    if reads && (connection.has_peer_finished || is_broken) {
+        ready |= Ready::READABLE | Ready::READ_CLOSED;
+    } else if reads && !connection.unread.is_empty() {
+        ready |= Ready::READABLE;
+    }
+    if writes && connection.is_over() {
+        ready |= Ready::WRITABLE | Ready::WRITE_CLOSED;
+    } else if writes && (connection.room > 0 || connection.has_finished) {
+        ready |= Ready::WRITABLE;
+    }
+    ready
+}
+
 /// Copies the bytes that have arrived. Once there are none, an error is reported once, and then the end.
 fn copy_unread(connection: &mut Connection, buf: &mut ReadBuf<'_>) -> Result<usize, Errno> {
     if connection.unread.is_empty() && !connection.has_peer_finished {
@@ -211,7 +292,7 @@ impl AsyncRead for Stream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.poll_readable(cx))?;
+        ready!(self.poll_read_ready(cx))?;
         Poll::Ready(self.read(buf).map(drop))
     }
 }
@@ -230,8 +311,8 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.poll_writable(cx))?;
-        Poll::Ready(self.write(bufs))
+        ready!(self.poll_write_ready(cx))?;
+        Poll::Ready(self.try_write_vectored(bufs))
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -7,11 +7,13 @@ use std::mem;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use serf_sim::Instant;
 use serf_sim::hosting::{End, Packet, Signal};
 
 use super::errno::Errno;
 use super::host::{State, Waiters};
 use super::ports::{as_seen_by, covers};
+use super::probes::{Keepalive, Probes};
 
 /// The bytes that a writer can be ahead of its reader: the buffers of both hosts.
 const WINDOW: usize = 256 * 1024;
@@ -19,14 +21,16 @@ const WINDOW: usize = 256 * 1024;
 /// The bytes that one [`Signal::Room`] stands for.
 pub(super) const ROOM: usize = WINDOW / 4;
 
-/// The connections that can wait to be accepted. Further dials are ignored.
-const BACKLOG: usize = 128;
-
 /// The dials of one connection. The wait after each doubles, and they take 127 s in all.
 const DIALS: u32 = 7;
 
-/// How often a writer without room asks whether its peer still has the connection.
-const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// What a service has set on a socket.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Options {
+    pub(super) nodelay: bool,
+    pub(super) keepalive: Option<Keepalive>,
+    pub(super) resets_on_close: bool,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -50,14 +54,20 @@ pub(super) struct Connection {
     pub(super) room: usize,
     pub(super) has_finished: bool,
     pub(super) has_peer_finished: bool,
-    pub(super) nodelay: bool,
-    is_probing: bool,
+    pub(super) options: Options,
+    pub(super) probes: Probes,
     pub(super) readers: Waiters,
     pub(super) writers: Waiters,
 }
 
 impl Connection {
-    fn new(local: SocketAddr, peer: SocketAddr, phase: Phase) -> Self {
+    fn new(
+        local: SocketAddr,
+        peer: SocketAddr,
+        phase: Phase,
+        options: Options,
+        now: Instant,
+    ) -> Self {
         Self {
             local,
             peer,
@@ -68,8 +78,8 @@ impl Connection {
             room: WINDOW,
             has_finished: false,
             has_peer_finished: false,
-            nodelay: false,
-            is_probing: false,
+            options,
+            probes: Probes::new(now),
             readers: Waiters::default(),
             writers: Waiters::default(),
         }
@@ -80,7 +90,7 @@ impl Connection {
         self.phase == Phase::Broken || self.has_finished && self.has_peer_finished
     }
 
-    fn fail(&mut self, error: Errno) {
+    pub(super) fn fail(&mut self, error: Errno) {
         if !self.is_over() {
             self.phase = Phase::Broken;
             self.error = Some(error);
@@ -94,6 +104,10 @@ impl Connection {
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     pub(super) ends: VecDeque<End>,
+    /// Once there are more, further dials are ignored.
+    pub(super) limit: usize,
+    /// The connections inherit these.
+    pub(super) options: Options,
     pub(super) waiters: Waiters,
 }
 
@@ -116,17 +130,31 @@ impl Tcp {
 }
 
 impl State {
-    pub(super) fn dial(&mut self, to: SocketAddr) -> End {
-        let local = SocketAddr::new(self.ports.source_for(to.ip()), self.ports.next_ephemeral());
+    /// Returns the address that a socket gets if it asks for this one.
+    pub(super) fn free_tcp_address(&mut self, addr: SocketAddr) -> Result<SocketAddr, Errno> {
+        self.ports.bind(addr, self.tcp.listeners.keys().copied())
+    }
+
+    pub(super) fn dial(
+        &mut self,
+        bound: Option<SocketAddr>,
+        to: SocketAddr,
+        options: Options,
+    ) -> Result<End, Errno> {
+        let bound = bound.unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
+        let mut local = self.ports.source(bound, to.ip())?;
+        if local.port() == 0 {
+            local.set_port(self.ports.next_ephemeral());
+        }
         self.tcp.latest += 1;
         let end = End {
             connection: self.tcp.latest,
             is_dialer: true,
         };
-        let connection = Connection::new(local, to, Phase::Dialling);
+        let connection = Connection::new(local, to, Phase::Dialling, options, self.now);
         self.tcp.connections.insert(end, connection);
         self.redial(end, 0);
-        end
+        Ok(end)
     }
 
     fn redial(&mut self, end: End, earlier: u32) {
@@ -174,15 +202,16 @@ impl State {
         let Some((&bound, backlog)) = listeners.find(|(bound, _)| covers(**bound, to)) else {
             return self.signal(end, Signal::Refused);
         };
-        if backlog.ends.len() > BACKLOG || self.tcp.connections.contains_key(&end) {
+        if backlog.ends.len() > backlog.limit || self.tcp.connections.contains_key(&end) {
             return;
         }
         backlog.ends.push_back(end);
         backlog.waiters.wake();
         let (local, peer) = (as_seen_by(bound, to), as_seen_by(bound, from));
-        let accepted = Connection::new(local, peer, Phase::Established);
+        let accepted = Connection::new(local, peer, Phase::Established, backlog.options, self.now);
         self.tcp.connections.insert(end, accepted);
         self.signal(end, Signal::Established);
+        self.keep_alive(end);
     }
 
     pub(super) fn on_signal(&mut self, end: End, signal: Signal) {
@@ -192,12 +221,15 @@ impl State {
             }
             return;
         };
+        connection.probes.hear_peer(self.now);
         match signal {
             _ if connection.phase == Phase::Broken => {}
-            Signal::Established => {
+            Signal::Established if connection.phase == Phase::Dialling => {
                 connection.phase = Phase::Established;
                 connection.writers.wake();
+                self.keep_alive(end);
             }
+            Signal::Established | Signal::Keepalive => {}
             Signal::Data(bytes) => {
                 connection.unread.extend(bytes);
                 connection.readers.wake();
@@ -221,32 +253,14 @@ impl State {
         }
     }
 
-    /// Probes the peer for as long as it leaves no room, so that a writer learns of a host that has rebooted.
-    pub(super) fn probe_while_full(&mut self, end: End) {
-        let connection = self.tcp.connections.get_mut(&end);
-        let is_due = |it: &&mut Connection| it.room == 0 && !it.is_probing && !it.is_over();
-        let Some(connection) = connection.filter(is_due) else {
-            return;
-        };
-        connection.is_probing = true;
-        self.after(PROBE_INTERVAL, move |state| {
-            if let Some(connection) = state.tcp.connections.get_mut(&end) {
-                connection.is_probing = false;
-                if connection.room == 0 && !connection.is_over() {
-                    state.signal(end, Signal::Established);
-                    state.probe_while_full(end);
-                }
-            }
-        });
-    }
-
-    /// Closes an end. The peer is reset if it `was_unaccepted`, or if bytes are unread.
+    /// Closes an end. The peer is reset if it `was_unaccepted`, if bytes are unread, or if the service has asked for that.
     pub(super) fn close(&mut self, end: End, was_unaccepted: bool) {
         let Some(connection) = self.tcp.connections.get(&end) else {
             return;
         };
         if connection.phase == Phase::Established && !connection.is_over() {
-            if was_unaccepted || !connection.unread.is_empty() {
+            if was_unaccepted || !connection.unread.is_empty() || connection.options.resets_on_close
+            {
                 self.signal(end, Signal::Reset);
             } else if !connection.has_finished {
                 self.signal(end, Signal::Finish);

@@ -6,6 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll, ready};
 
+use bytes::BufMut;
 use serf_sim::hosting::Packet;
 use tokio::io::ReadBuf;
 
@@ -36,6 +37,14 @@ impl Socket {
             return Err(Errno::REFUSED);
         }
         Ok(())
+    }
+
+    /// Copies what fits of the oldest datagram, and returns its sender.
+    fn copy_first(&mut self, buf: &mut ReadBuf<'_>) -> Result<SocketAddr, Errno> {
+        self.check_refusal()?;
+        let (from, payload) = self.unread.front().ok_or(Errno::WOULD_BLOCK)?;
+        buf.put_slice(&payload[..payload.len().min(buf.remaining())]);
+        Ok(*from)
     }
 }
 
@@ -127,15 +136,6 @@ impl Datagrams {
         Ok(buf.len())
     }
 
-    pub(crate) fn poll_send_to(
-        &self,
-        _: &Context<'_>,
-        buf: &[u8],
-        to: SocketAddr,
-    ) -> Poll<io::Result<usize>> {
-        Poll::Ready(self.try_send_to(buf, to))
-    }
-
     pub(crate) async fn recv(&self, buf: &mut [u8]) -> io::Result<usize> {
         Ok(self.recv_from(buf).await?.0)
     }
@@ -143,6 +143,24 @@ impl Datagrams {
     pub(crate) async fn recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         self.readable().await?;
         self.try_recv_from(buf)
+    }
+
+    pub(crate) async fn recv_buf_from(
+        &self,
+        buf: &mut impl BufMut,
+    ) -> io::Result<(usize, SocketAddr)> {
+        self.readable().await?;
+        let mut bytes = vec![0; buf.chunk_mut().len().min(MAX_PAYLOAD)];
+        let (len, from) = self.try_recv_from(&mut bytes)?;
+        buf.put_slice(&bytes[..len]);
+        Ok((len, from))
+    }
+
+    pub(crate) async fn peek_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        self.readable().await?;
+        let buf = &mut ReadBuf::new(buf);
+        let from = self.with(|socket| socket.copy_first(buf))??;
+        Ok((buf.filled().len(), as_seen_by(self.bound, from)))
     }
 
     pub(crate) fn try_recv(&self, buf: &mut [u8]) -> io::Result<usize> {
@@ -183,23 +201,17 @@ impl Datagrams {
 
     fn receive(&self, buf: &mut ReadBuf<'_>) -> io::Result<SocketAddr> {
         let from = self.with(|socket| {
-            socket.check_refusal()?;
-            let (from, payload) = socket.unread.pop_front().ok_or(Errno::WOULD_BLOCK)?;
-            socket.buffered -= payload.len() + OVERHEAD;
-            buf.put_slice(&payload[..payload.len().min(buf.remaining())]);
+            let from = socket.copy_first(buf)?;
+            if let Some((_, payload)) = socket.unread.pop_front() {
+                socket.buffered -= payload.len() + OVERHEAD;
+            }
             Ok::<_, Errno>(from)
         })??;
         Ok(as_seen_by(self.bound, from))
     }
 
-    /// Returns the sender of a datagram to this address. A socket on the loopback reaches no other host.
     fn source_for(&self, to: SocketAddr) -> Result<SocketAddr, Errno> {
-        let ports = &self.host.lock().ports;
-        match self.bound.ip() {
-            ip if ip.is_unspecified() => Ok((ports.source_for(to.ip()), self.bound.port()).into()),
-            ip if ip.is_loopback() && !ports.is_own(to.ip()) => Err(Errno::INVALID),
-            _ => Ok(self.bound),
-        }
+        self.host.lock().ports.source(self.bound, to.ip())
     }
 
     fn with<T>(&self, access: impl FnOnce(&mut Socket) -> T) -> io::Result<T> {

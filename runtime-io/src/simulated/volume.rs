@@ -143,6 +143,10 @@ impl Volume {
         Ok(self.find(path)?.1.status())
     }
 
+    pub(crate) fn canonicalize(&self, path: &Path) -> io::Result<PathBuf> {
+        Ok(self.find(path)?.0)
+    }
+
     pub(crate) fn try_exists(&self, path: &Path) -> io::Result<bool> {
         match self.find(path) {
             Err(Errno::NOT_FOUND) => Ok(false),

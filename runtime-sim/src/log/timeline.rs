@@ -1,7 +1,7 @@
 //! The node whose code is running on this thread, and the latest lines of the run.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 use std::{env, fmt};
@@ -9,6 +9,8 @@ use std::{env, fmt};
 use serf_runtime::Name;
 use serf_runtime::testing::panics;
 use serf_sim::{Instant, World};
+
+use super::chain::Traffic;
 
 /// The environment variable that selects nodes, by names that are separated by commas.
 pub(crate) const NODE_FILTER: &str = "SERF_LOG_NODE";
@@ -68,9 +70,7 @@ pub(crate) struct Timeline {
     /// The nodes whose lines are wanted. All are if it is empty.
     pub(crate) selected: Vec<String>,
     pub(crate) lines: VecDeque<Rc<Line>>,
-    /// The latest lines about the sockets of each node, and of its peers towards it. In a large cluster they reach
-    /// much further back than `lines`.
-    pub(crate) traffic: BTreeMap<Name, VecDeque<Rc<Line>>>,
+    pub(crate) traffic: Traffic,
     /// The number of lines, including those that were dropped.
     pub(crate) total: u64,
 }
@@ -124,19 +124,17 @@ pub(crate) fn add(text: impl fmt::Display) {
 
 /// Adds a line about a packet of the running node.
 #[cfg(feature = "tokio")]
-pub(crate) fn add_traffic(text: impl fmt::Display, peer: Option<&Name>) {
-    const LINES_PER_NODE: usize = 12;
+pub(crate) fn add_traffic(text: impl fmt::Display, to: Option<&Name>, is_hindered: bool) {
     let Some(line) = push(text) else {
         return;
     };
     TIMELINE.with_borrow_mut(|timeline| {
-        for name in line.place.node.iter().chain(peer) {
-            let lines = timeline.traffic.entry(name.clone()).or_default();
-            if lines.len() == LINES_PER_NODE {
-                lines.pop_front();
-            }
-            lines.push_back(Rc::clone(&line));
-        }
+        timeline.traffic.add(super::chain::Hop {
+            number: timeline.total,
+            line,
+            to: to.cloned(),
+            is_hindered,
+        });
     });
 }
 

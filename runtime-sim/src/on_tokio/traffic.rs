@@ -11,6 +11,13 @@ use crate::log::timeline;
 pub(super) fn transmit(host: &Host, node: usize, world: &mut World) {
     for packet in host.take_outgoing() {
         let described = timeline::is_kept().then(|| describe(&packet)).flatten();
+        let rejects = matches!(
+            packet,
+            Packet::Stream {
+                signal: Signal::Refused | Signal::Reset,
+                ..
+            }
+        );
         let sent = world.process(node).transmit(packet);
         let Some((action, content)) = described else {
             continue;
@@ -21,8 +28,9 @@ pub(super) fn transmit(host: &Host, node: usize, world: &mut World) {
             peer.map_or("a host that is not there", |it| it.as_str())
         );
         let obstacle = sent.and_then(|sent| sent.obstacle);
+        let is_hindered = rejects || sent.is_none() || obstacle.is_some();
         let obstacle = obstacle.map_or(String::new(), |it| format!(", but {it}"));
-        timeline::add_traffic(format_args!("{what}{content}{obstacle}"), peer);
+        timeline::add_traffic(format_args!("{what}{content}{obstacle}"), peer, is_hindered);
         // Two runs may differ in the bytes, into which libraries put the real time.
         record_step(
             world.now().since(Instant::ZERO),
@@ -54,7 +62,7 @@ fn describe(packet: &Packet) -> Option<(String, String)> {
             Signal::Refused => plain("refused a connection of"),
             Signal::Finish => plain("ended its stream to"),
             Signal::Reset => plain("reset a connection with"),
-            Signal::Established | Signal::Room | Signal::TimedOut => None,
+            Signal::Established | Signal::Keepalive | Signal::Room | Signal::TimedOut => None,
         },
         Packet::Close { .. } | Packet::Unreachable { .. } => None,
     }

@@ -66,6 +66,15 @@ impl Network {
         wake
     }
 
+    /// Sends one empty packet. Returns `true` if it arrives, and so does its acknowledgement.
+    #[cfg(feature = "internal")]
+    pub(crate) fn answers_probe(&mut self, (from, to): (usize, usize), now: u64, nth: u32) -> bool {
+        let draws = &mut Draws::new(self.seed, from as u32, to as u32, now, nth);
+        let there = self.direction((from, to), now, draws);
+        let back = self.direction((to, from), now, draws);
+        self.packet(&there, &back, 0, now, draws).acked.is_some()
+    }
+
     fn direction(&mut self, nodes: (usize, usize), now: u64, draws: &mut Draws) -> Direction {
         let (from, to) = nodes;
         let link = self.links.of(from, to, Traffic::Streams);

@@ -5,6 +5,7 @@
 
 mod files;
 mod like_linux;
+mod options;
 mod sockets;
 mod tasks;
 

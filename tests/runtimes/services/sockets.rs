@@ -12,7 +12,10 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{MILLISECOND, SECOND, assert_mentions, lasting, results, scenario, seconds, service};
 
 /// Runs `client` on node 0. The other nodes echo on port 7, and accept without reading on port 9.
-async fn beside_servers<T>(node: &Handle, client: impl Future<Output = Result<T>>) -> Result<T> {
+pub(super) async fn beside_servers<T>(
+    node: &Handle,
+    client: impl Future<Output = Result<T>>,
+) -> Result<T> {
     if node.name() == "node-0" {
         sleep(10 * MILLISECOND).await;
         return client.await;
@@ -25,7 +28,7 @@ async fn beside_servers<T>(node: &Handle, client: impl Future<Output = Result<T>
     }
 }
 
-fn observed<T: 'static>(
+pub(super) fn observed<T: 'static>(
     scenario: &Trial,
     client: impl AsyncFn(&Handle) -> Result<T> + 'static,
 ) -> T {
@@ -35,7 +38,7 @@ fn observed<T: 'static>(
         .expect("the client has ended")
 }
 
-fn kind<T>(result: io::Result<T>) -> Result<(), ErrorKind> {
+pub(super) fn kind<T>(result: io::Result<T>) -> Result<(), ErrorKind> {
     result.map(drop).map_err(|error| error.kind())
 }
 
@@ -197,4 +200,42 @@ fn traffic_shows_in_the_report_and_behind_a_failure() {
         "node-0 wrote 4 bytes to node-1: \"ping\", but a partition is in the way",
     ];
     assert_mentions(&error.unwrap_err().to_string(), &parts);
+}
+
+#[test]
+fn a_failure_follows_the_traffic_to_an_obstacle_between_other_nodes() {
+    let proxied = || {
+        service(async |node| {
+            if node.name() == "node-1" {
+                let listener = TcpListener::bind("0.0.0.0:80").await?;
+                let (mut client, _) = listener.accept().await?;
+                let mut backend = TcpStream::connect("node-2:7").await?;
+                tokio::io::copy_bidirectional(&mut client, &mut backend).await?;
+            }
+            beside_servers(node, async {
+                let mut stream = TcpStream::connect("node-1:80").await?;
+                loop {
+                    stream.write_all(b"ping").await?;
+                    timeout(SECOND, stream.read_u32()).await??;
+                    sleep(SECOND).await;
+                }
+            })
+            .await
+        })
+    };
+    let fault = "{ at = '2500ms', power_off.nodes = 2 }";
+    let error = Sweep::new(0..1).run(|_| scenario(3, fault), proxied);
+    let error = error.unwrap_err().to_string();
+    let (_, chain) = error
+        .split_once("From node-0 to the nearest obstacle:\n")
+        .expect(&error);
+    let steps = chain
+        .lines()
+        .take(2)
+        .map(|it| it.split_once("s ").unwrap().1);
+    let expected = [
+        "node-0 wrote 4 bytes to node-1: \"ping\"",
+        "node-1 wrote 4 bytes to node-2: \"ping\", but that host has no power",
+    ];
+    assert_eq!(Vec::from_iter(steps), expected);
 }

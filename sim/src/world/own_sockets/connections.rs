@@ -99,6 +99,10 @@ impl World {
             Signal::Refused => Segment::Refused,
             Signal::Data(bytes) => Segment::Data(bytes),
             Signal::Room => Segment::Data(Vec::new()),
+            Signal::Keepalive => {
+                let is_forgotten = connection.is_forgotten[side as usize];
+                return self.keep_alive(id, side, is_forgotten);
+            }
             Signal::Finish => Segment::Finish,
             Signal::Reset | Signal::TimedOut => {
                 // What has left the host still arrives.
@@ -110,6 +114,33 @@ impl World {
         self.sockets().send_segment(id, side, segment);
         self.free_own(id);
         Some(self.sent((node, receiver), Traffic::Streams))
+    }
+
+    /// Sends a probe that is not retransmitted. If it and its answer get through, the sender has that at once.
+    fn keep_alive(&mut self, id: ConnectionId, to: Side, is_forgotten: bool) -> Option<Sent> {
+        let path @ (sender, receiver) = self.network.streams.path(id, to)?;
+        // On Linux, only the limit on retransmissions ends a connection that has bytes to deliver.
+        if self
+            .network
+            .streams
+            .lane_mut(id, to)?
+            .outstanding()
+            .is_some()
+        {
+            self.hand_over_signal(id, to.other(), Signal::Keepalive);
+            return None;
+        }
+        let nth = self.hosts[sender].nth_sent(self.engine.now());
+        let is_up = |node: usize| !self.hosts[node].off && !self.hosts[node].blocked;
+        let are_up = is_up(sender) && is_up(receiver);
+        if are_up && self.network.answers_probe(path, self.engine.nanos(), nth) {
+            if is_forgotten {
+                self.sockets().send_segment(id, to.other(), Segment::Reset);
+            } else {
+                self.hand_over_signal(id, to.other(), Signal::Keepalive);
+            }
+        }
+        Some(self.sent(path, Traffic::Streams))
     }
 
     pub(super) fn close_own(&mut self, end: End, is_forgotten: bool) {

@@ -52,6 +52,9 @@ pub enum Signal {
     Data(Vec<u8>),
     /// The sender has made room in its buffer.
     Room,
+    /// Asks whether the receiver's host still has the connection. The receiver sees nothing of it, and the world returns
+    /// it to the sender as the answer.
+    Keepalive,
     /// The sender writes no more.
     Finish,
     /// The sender has aborted the connection, or does not know it.

@@ -36,7 +36,7 @@ async fn on_path(root: &Path, choices: &mut Choices) -> String {
     let (one, other) = (name(choices), name(choices));
     let path = &root.join(&one);
     let size = |it: fs::Metadata| it.is_file().then(|| it.len());
-    let (call, seen) = match choices.below(12) {
+    let (call, seen) = match choices.below(13) {
         0 => ("create_dir", shown(fs::create_dir(path).await)),
         1 => ("create_dir_all", shown(fs::create_dir_all(path).await)),
         2 => ("write", shown(fs::write(path, choices.bytes(20)).await)),
@@ -47,6 +47,10 @@ async fn on_path(root: &Path, choices: &mut Choices) -> String {
         8 => ("remove_dir_all", shown(fs::remove_dir_all(path).await)),
         9 => ("metadata", shown(fs::metadata(path).await.map(size))),
         10 => ("try_exists", shown(fs::try_exists(path).await)),
+        11 => {
+            let is_same = fs::canonicalize(path).await.map(|it| it.ends_with(&one));
+            ("canonicalize", shown(is_same))
+        }
         _ => ("read_dir", shown(list(path).await)),
     };
     format!("{call} {one:?} {other:?}: {seen}")
@@ -77,7 +81,7 @@ async fn open(root: &Path, choices: &mut Choices) -> (String, Option<File>) {
 async fn on_file(file: &mut File, choices: &mut Choices) -> String {
     let is_file = file.metadata().await.unwrap().is_file();
     let number = choices.below(30);
-    match choices.below(9) {
+    match choices.below(10) {
         0..=2 => {
             let written = shown(file.write(&choices.bytes(20)).await);
             // Otherwise it would race with the next step. The sync keeps an error for later.
@@ -103,6 +107,10 @@ async fn on_file(file: &mut File, choices: &mut Choices) -> String {
             shown(file.set_len(number as u64).await)
         ),
         7 if is_file => format!("len: {}", shown(file.metadata().await.map(|it| it.len()))),
+        8 if is_file => {
+            let mut clone = file.try_clone().await.unwrap();
+            format!("read a clone: {}", shown(clone.read_u8().await))
+        }
         _ => format!("flush: {}", shown(file.flush().await)),
     }
 }

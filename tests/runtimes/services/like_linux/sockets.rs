@@ -3,17 +3,17 @@
 use std::cell::RefCell;
 use std::future::pending;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
-use serf_io::net::{TcpListener, TcpStream, UdpSocket};
+use serf_io::net::{TcpListener, TcpSocket, TcpStream, UdpSocket, set_keepalive};
 use serf_sim_runtime::Handle;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::time::{sleep, timeout};
 
 use super::{Choices, difference, on_tokio, seeds, shown};
-use crate::{MILLISECOND, lasting, results};
+use crate::{MILLISECOND, SECOND, lasting, results};
 
 const STEPS: usize = 80;
 
@@ -25,6 +25,25 @@ struct Program {
     patience: Duration,
     streams: Vec<TcpStream>,
     datagrams: Vec<UdpSocket>,
+}
+
+fn configured_socket() -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.set_keepalive(true)?;
+    socket.set_nodelay(true)?;
+    Ok(socket)
+}
+
+async fn listen(ip: IpAddr, is_configured: bool) -> io::Result<TcpListener> {
+    let any_port = SocketAddr::new(ip, 0);
+    if !is_configured {
+        return TcpListener::bind(any_port).await;
+    }
+    let socket = configured_socket()?;
+    socket.bind(any_port)?;
+    assert_eq!(shown(socket.bind(any_port)), "Err(InvalidInput)");
+    socket.listen(8)
 }
 
 impl Program {
@@ -39,19 +58,26 @@ impl Program {
     }
 
     async fn connect(&mut self) -> io::Result<String> {
-        let listener = self.at_far_end(|ip| TcpListener::bind((ip, 0))).await?;
+        let is_configured = self.choices.below(2) == 0;
+        let listener = self.at_far_end(move |ip| listen(ip, is_configured)).await?;
         let addr = listener.local_addr()?;
         let again = self.at_far_end(move |_| TcpListener::bind(addr)).await;
-        let client = TcpStream::connect(addr).await?;
+        let client = if is_configured {
+            configured_socket()?.connect(addr).await?
+        } else {
+            TcpStream::connect(addr).await?
+        };
         // That port is ours, and nothing listens on it.
         let refused = TcpStream::connect(client.local_addr()?).await;
         let is_accepted = self.choices.below(4) > 0;
         if is_accepted {
             let (server, peer) = listener.accept().await?;
             assert_eq!((peer, server.local_addr()?), (client.local_addr()?, addr));
+            assert_eq!(server.nodelay()?, is_configured);
             server.set_nodelay(true)?;
             self.streams.push(server);
         }
+        assert_eq!(client.nodelay()?, is_configured);
         client.set_nodelay(true)?;
         self.streams.push(client);
         Ok(format!(
@@ -66,7 +92,7 @@ impl Program {
         let stream = &mut self.streams[index];
         let mut buffer = vec![0; 1 + self.choices.below(30)];
         let patience = self.patience;
-        let seen = match self.choices.below(13) {
+        let seen = match self.choices.below(19) {
             0..=3 => format!(
                 "write: {}",
                 shown(stream.write(&self.choices.bytes(20)).await)
@@ -88,6 +114,32 @@ impl Program {
                     "split: {:?}",
                     timeout(patience, read.read(&mut buffer)).await.map(shown)
                 )
+            }
+            12 => {
+                let (read, write) = self.streams.remove(index).into_split();
+                self.streams.insert(index, read.reunite(write).unwrap());
+                "reunite".to_owned()
+            }
+            13 => format!("zero linger: {}", shown(stream.set_zero_linger())),
+            14 => {
+                let error = stream.take_error().unwrap();
+                format!("take_error: {:?}", error.map(|it| it.kind()))
+            }
+            15 => {
+                let read = stream.try_read_buf(&mut &mut buffer[..]);
+                format!("try_read_buf: {}", shown(read))
+            }
+            16 => {
+                let ready = timeout(patience, stream.ready(Interest::READABLE)).await;
+                let has_ended = ready.is_ok_and(|it| it.unwrap().is_read_closed());
+                format!("has ended: {has_ended}")
+            }
+            17 => {
+                // No probe is due before the program ends.
+                let [idle, interval] =
+                    [(); 2].map(|()| self.choices.below(4) as u32 * 12_000 * SECOND);
+                let set = set_keepalive(stream, idle, interval, self.choices.below(200) as u32);
+                format!("keepalive: {}", shown(set))
             }
             _ => {
                 self.streams.remove(index);
@@ -119,6 +171,15 @@ impl Program {
                 "send_to {peer}: {}",
                 shown(socket.send_to(&payload, addrs[peer]).await)
             ),
+            8 => {
+                let peeked = timeout(self.patience, socket.peek_from(&mut buffer)).await;
+                let peeked = peeked.map(|it| shown(it.map(|(len, from)| (len, index_of(from)))));
+                format!("peek_from: {peeked:?}")
+            }
+            9 => {
+                let received = timeout(self.patience, socket.recv_buf(&mut &mut buffer[..])).await;
+                format!("recv_buf: {:?}", received.map(shown))
+            }
             _ => {
                 let received = timeout(self.patience, socket.recv_from(&mut buffer)).await;
                 let received =
