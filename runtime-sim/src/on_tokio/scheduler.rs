@@ -69,6 +69,16 @@ impl Marker {
     }
 }
 
+/// Returns `true` if tokio says that no task is ready, which spares an idle runtime the [`Marker`]. Only its unstable
+/// metrics can.
+#[cfg_attr(not(tokio_unstable), expect(unused_variables))]
+fn is_surely_idle(metrics: &RuntimeMetrics) -> bool {
+    #[cfg(tokio_unstable)]
+    return metrics.worker_local_queue_depth(0) == 0 && metrics.global_queue_depth() == 0;
+    #[cfg(not(tokio_unstable))]
+    false
+}
+
 /// How a run of the tasks has ended.
 pub(super) enum Stop {
     Idle { has_worked: bool },
@@ -135,6 +145,7 @@ impl Scheduler {
         let mut has_worked = self.has_ready_tasks();
         let Self {
             runtime,
+            metrics,
             main,
             main_waker,
             marker,
@@ -143,6 +154,9 @@ impl Scheduler {
         let steps = async {
             // This also fires the timers.
             tokio::time::advance(time).await;
+            if !has_worked && !main_waker.is_woken.load(Relaxed) && is_surely_idle(metrics) {
+                return Stop::Idle { has_worked };
+            }
             for _ in 0..MOST_STEPS {
                 SimulatedStore::note_step();
                 if main_waker.is_woken.swap(false, Relaxed) {
