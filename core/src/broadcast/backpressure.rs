@@ -84,3 +84,30 @@ impl Broadcast {
         queues.max_by_key(|it| it.depth).unwrap_or_default()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+    use core::net::SocketAddr;
+
+    use super::*;
+    use crate::context::peer::Peer;
+    use crate::member::Profile;
+    use crate::{Config, Name, Versions};
+
+    #[test]
+    fn the_only_child_that_still_has_a_link_is_not_most_of_them() {
+        let mut cx = Cx::alone(Config::lan());
+        let name = Name::new("slow").expect("a valid name");
+        let addr = SocketAddr::from(([10, 0, 0, 2], 7946));
+        let peer = Peer::member(&Profile::new(name, addr, Versions::CURRENT, &[]), &cx);
+        let mut tree = Broadcast::default();
+        tree.send(&peer, &Payload::Receipt(1), &mut cx);
+        let child = |id| Child { id, site: None };
+
+        tree.children = Vec::from([child(peer.id)]);
+        assert!(tree.most_children(|_| Some(true)));
+        tree.children.extend([1, 2, 3].map(child));
+        assert!(!tree.most_children(|_| Some(true)));
+    }
+}

@@ -204,15 +204,15 @@ impl Detector {
     }
 
     /// Returns a contested member, or else the next live member of the round. Starts a new round
-    /// when the current one is complete.
+    /// when the current one is complete. A member that lags can miss its turn.
     #[inline(always)]
     fn next_to_probe(&mut self, members: &Members, cx: &Cx) -> Option<Slot> {
         let me = cx.me;
         let eligible = |&slot: &Slot| {
             slot != me
-                && members
-                    .get(slot)
-                    .is_some_and(|record| record.state().is_live())
+                && members.get(slot).is_some_and(|record| {
+                    record.state().is_live() && cx.takes_turn(&record.profile)
+                })
         };
         if let Some(contested) = self.contested.take(members, &mut self.rng) {
             return Some(contested);

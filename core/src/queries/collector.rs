@@ -122,7 +122,7 @@ impl Collectors {
     /// handler or none, so it counts only once most targets have responded.
     pub(crate) fn unacknowledged(&self, query: QueryKey) -> impl Iterator<Item = &Name> {
         let is_telling = |it: &&Collector| {
-            it.acks_wanted || it.missing.as_ref().map_or(0, BTreeSet::len) < it.responded.len()
+            it.acks_wanted || it.missing.as_ref().map_or(0, SortedSet::len) < it.responded.len()
         };
         let collector = self.open.get(&query).filter(is_telling).into_iter();
         let silent =

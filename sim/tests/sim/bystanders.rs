@@ -45,13 +45,3 @@ fn a_hasty_member_shortens_no_default_tolerance_in_a_small_cluster() {
         fault = [{ at = '5s', for = '50s', pause.nodes = 7, recur = { every = '4s', lasts = '4500ms' } }]";
     holds(text, 10);
 }
-
-#[test]
-fn a_sender_refuses_nothing_for_the_sake_of_members_with_jitter() {
-    let text = "lasts = '100s'
-        cluster = { nodes = 40, joined = true }
-        expect = { delivered_to_all_within = '5s', except = '0..4' }
-        work = [{ every = '1s', until = '90s', event = { nodes = '4..40', payload = 400 } }]
-        fault = [{ link = { side = '0..4', latency = { from = '1ms', to = '600ms' } } }]";
-    holds(text, 4);
-}

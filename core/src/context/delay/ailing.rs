@@ -120,8 +120,7 @@ impl Cx {
             ailing.declared.len() < MAX_PEERS.min(members / MEMBERS_PER_AILING)
         };
         (is_due && self.may_speak_among(members)).then(|| {
-            // The next request has to pass this node's queues before the peers forget this one.
-            let memory = self.params.probe_interval * PEER_MEMORY_PROBES / 2;
+            let memory = self.params.probe_interval * PEER_MEMORY_PROBES;
             self.delays.ailing.asked.raise(delay, memory, self.now);
             self.on_declaration(self.addr, delay.min(self.params.probe_timeout));
             delay

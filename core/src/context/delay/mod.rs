@@ -298,6 +298,19 @@ impl Cx {
         self.lag_at(self.site_delay(to))
     }
 
+    /// Returns `true` if a peer is to be probed in its turn. The probe of one that lags holds up those of all others for
+    /// about that lag, so it is that much rarer.
+    #[inline]
+    pub(crate) fn takes_turn(&self, peer: &Profile) -> bool {
+        if !self.has_late_peers() {
+            return true;
+        }
+        let interval = self.params.probe_interval.as_nanos().max(1);
+        let turns = 1 + self.peer_lag(peer.addr).as_nanos() / interval;
+        let draw = xxh3_64_with_seed(&self.now.as_nanos().to_le_bytes(), self.id() ^ peer.id);
+        u128::from(draw) % turns == 0
+    }
+
     pub(crate) fn has_late_peers(&self) -> bool {
         self.delays.records.has_peers()
     }

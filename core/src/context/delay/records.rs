@@ -113,7 +113,9 @@ impl Records {
     ) {
         if self.peers.len() < MAX_PEERS || self.peers.contains_key(&addr) {
             let peer = self.peers.entry(addr).or_default();
-            peer.raise(delay, probe_interval * PEER_MEMORY_PROBES, now);
+            // The longer its round trips, the rarer is news from it.
+            let memory = probe_interval.max(delay / 2) * PEER_MEMORY_PROBES;
+            peer.raise(delay, memory, now);
             self.derive_shared(now);
         }
     }

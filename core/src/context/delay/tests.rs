@@ -95,3 +95,20 @@ fn peers_that_have_just_become_late_count_for_suspects_and_known_ones_do_not() {
     }
     assert_eq!(cx.lag_of_onset(), Duration::ZERO);
 }
+
+#[test]
+fn a_peer_that_lags_is_probed_less_often() {
+    let addr = place(0, 1).addr;
+    let name = crate::Name::new("slow").expect("a valid name");
+    let peer = Profile::new(name, addr, crate::Versions::CURRENT, &[]);
+    let turns_after = |round_trip| {
+        let mut cx = after(&[(place(0, 1), round_trip)]);
+        let takes_turn = |_: &u32| {
+            cx.now = cx.now + Duration::from_millis(1);
+            cx.takes_turn(&peer)
+        };
+        (0..1_000).filter(takes_turn).count()
+    };
+    assert_eq!(turns_after(PROMPT), 1_000);
+    assert!((150..250).contains(&turns_after(Duration::from_secs(2))));
+}

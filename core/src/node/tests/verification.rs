@@ -82,10 +82,14 @@ fn suspects_that_answer_pings_do_not_fail_even_without_refuting() {
 }
 
 #[test]
-fn only_an_isolated_failure_is_accepted_before_the_shortest_timeout() {
-    for (count, alive) in [(1, 1), (2, 3)] {
+fn only_an_isolated_refusal_is_accepted_before_the_shortest_timeout() {
+    for (count, refuses, alive) in [(1, true, 1), (1, false, 2), (2, true, 3)] {
         let mut node = with_dead_peers(count);
-        run(&mut node, 3, false);
+        run(&mut node, 2, false);
+        for n in (1..=count).filter(|_| refuses) {
+            node.members.on_refusal(&name(n), &node.cx);
+        }
+        run(&mut node, 1, false);
         assert_eq!(node.alive_count(), alive);
         run(&mut node, 1, false);
         assert_eq!(node.alive_count(), 1);

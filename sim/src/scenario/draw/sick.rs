@@ -41,7 +41,7 @@ const AILMENTS: u64 = 12;
 const SETTINGS: u64 = 4;
 
 impl Model {
-    /// Generates the random scenario that `serf-sim explore --set expect.pairs=true` runs for a seed.
+    /// Generates a random scenario with sick members, as [`draw`](Self::draw) does for one seed in eight.
     ///
     /// It has up to two lasting faults at once, each of up to a tenth of the members, and often mixed settings.
     /// A fixed number of `nodes` is raised to twelve.
