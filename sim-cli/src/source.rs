@@ -7,7 +7,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use indicatif::HumanBytes;
-use serf_sim::scenario::model::{Model, Preset};
+use serf_sim::scenario::model::Preset;
 use serf_sim::scenario::{Builtin, Cluster, Nodes, Span, Trial};
 
 use crate::arguments::pair;
@@ -140,13 +140,7 @@ impl Scenarios {
         match self {
             Self::One(scenario) => Ok((**scenario).clone()),
             Self::Drawn { nodes, overrides } => {
-                let is_pairs =
-                    |(key, value): &(String, String)| key == "expect.pairs" && value == "true";
-                let drawn = if overrides.iter().any(is_pairs) {
-                    Model::draw_with_sick_members(seed, *nodes).into()
-                } else {
-                    Trial::draw(seed, *nodes)
-                };
+                let drawn = Trial::draw(seed, *nodes);
                 match overrides.is_empty() {
                     true => Ok(drawn),
                     false => parse(&drawn.to_toml(), overrides),
