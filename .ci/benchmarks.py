@@ -33,7 +33,7 @@ SUITE = {
     "membership": "--nodes 36 --cases one-power-off,tenth-power-off,cold-start",
     "faults": "--nodes 10 --shapes three-zones,bridge,no-udp,congested,minority-3",
     "healing": "--nodes 6 --items 100 --backlogs events,keys --bandwidths 128,1000",
-    "bystanders": "--nodes 15 --ailments lossy",
+    "bystanders": "--nodes 15 --ailments far,lossy,starved",
 }
 
 Baseline = dict[str, Any]
