@@ -23,6 +23,18 @@ fn a_refused_event_and_a_late_one_are_different_failures() {
 }
 
 #[test]
+fn an_outage_of_hours_does_not_keep_the_beginning_of_a_day_from_running_alone() {
+    let text = "lasts = '24h'
+        cluster = { nodes = 3, joined = true }
+        fault = [{ at = '1m', for = '20h', power_off.nodes = 2 }]
+        expect.detected_within = '1s'";
+    let model = Trial::parse(text).unwrap().model();
+    let (_, report) = model.run_to_failure(&mut |part| part.run(1));
+    assert!(report.failure.is_some(), "{report}");
+    assert!(report.simulated < 3_600.0, "{report}");
+}
+
+#[test]
 fn the_beginning_of_a_scenario_has_no_deadline_for_convergence_of_its_own() {
     // No cluster notices the power loss within a second. By the last fault, it has.
     let text = "lasts = '1h'

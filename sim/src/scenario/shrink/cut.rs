@@ -28,7 +28,7 @@ impl Model {
     pub fn run_to_failure(&self, run: &mut dyn FnMut(&Self) -> Report) -> (Self, Report) {
         let ends = std::iter::successors(Some(FIRST_PART), |end| Some(*end * 2));
         for end in ends.take_while(|end| *end * 4 <= self.lasts.0) {
-            let mut part = self.ending_after(end);
+            let mut part = self.cut_after(end);
             // Without the later faults, the deadline for convergence and the heal step would come too early.
             if part.converging_from() != self.converging_from() {
                 if self.expect.recovers {
@@ -36,7 +36,7 @@ impl Model {
                 }
                 part.expect.converged_within = None;
             }
-            // A fault that goes on for long would make the part as dear as the whole.
+            // A fault that ends by itself, such as a rolling restart, can make the part as dear as the whole.
             if part.calm_from() > 2 * end || part.validate().is_err() {
                 continue;
             }
@@ -53,17 +53,7 @@ impl Model {
     /// lack the distant past.
     pub(super) fn cuts(&self, failed: &Report) -> Vec<Self> {
         let at = failed_after(failed);
-        let mut ended = self.ending_after(at);
-        let end = ended.lasts;
-        if end < self.lasts {
-            for fault in &mut ended.faults {
-                let left = Span(end.0.saturating_sub(fault.at.0));
-                fault.lasts = fault.lasts.map(|lasts| lasts.min(left));
-            }
-            for work in &mut ended.work {
-                work.until = work.until.map(|until| until.min(end));
-            }
-        }
+        let ended = self.cut_after(at);
         let recent = BEFORE.into_iter().filter(|before| at > 2 * *before);
         let mut cuts = Vec::from_iter(recent.map(|before| ended.starting_at(at - before)));
         cuts.push(ended);
@@ -79,6 +69,22 @@ impl Model {
         model.faults.retain(|fault| fault.at.0 <= at);
         model.work.retain(|work| work.from.0 <= at);
         model.lasts = self.lasts.min(Span(at + AFTER));
+        model
+    }
+
+    /// Like [`ending_after`](Self::ending_after), but also ends the faults and work that would outlast the run.
+    fn cut_after(&self, at: Duration) -> Self {
+        let mut model = self.ending_after(at);
+        let end = model.lasts;
+        if end < self.lasts {
+            for fault in &mut model.faults {
+                let left = Span(end.0.saturating_sub(fault.at.0));
+                fault.lasts = fault.lasts.map(|lasts| lasts.min(left));
+            }
+            for work in &mut model.work {
+                work.until = work.until.map(|until| until.min(end));
+            }
+        }
         model
     }
 
