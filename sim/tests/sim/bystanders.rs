@@ -45,3 +45,15 @@ fn a_hasty_member_shortens_no_default_tolerance_in_a_small_cluster() {
         fault = [{ at = '5s', for = '50s', pause.nodes = 7, recur = { every = '4s', lasts = '4500ms' } }]";
     holds(text, 10);
 }
+
+#[test]
+fn two_members_that_pause_together_hardly_delay_the_detection_of_a_third() {
+    let text = "lasts = '70s'
+        cluster = { nodes = 60, joined = true }
+        expect = { detected_within = '20s', except = [16, 43] }
+        fault = [
+            { for = '70s', pause.nodes = [16, 43], recur = { every = '200ms', lasts = '20s' } },
+            { at = '36s', power_off.nodes = 59 },
+        ]";
+    holds(text, 3);
+}

@@ -56,6 +56,10 @@ const MAX_LAG_PROBES: u32 = 8;
 /// The lag that is expected after a partition, in probe intervals.
 const EXPECTED_LAG_PROBES: u32 = 2;
 
+/// The longest lag that peers which have just become late pass on to suspects. Queues seldom hold more, and a pause of two
+/// members must not delay the failure of a third for long.
+const MAX_ONSET_LAG: Duration = Duration::from_secs(1);
+
 /// The members that may begin a broadcast about delays at any one time, on average.
 const SPEAKERS: u64 = 128;
 
@@ -191,6 +195,7 @@ impl Cx {
     /// it is not known yet who else is behind it.
     pub(crate) fn lag_of_onset(&self) -> Duration {
         self.lag_at(self.delays.onset.allowance.at(self.now))
+            .min(MAX_ONSET_LAG)
     }
 
     /// Returns `true` if a peer is known to be late while its site is not. Its trouble says nothing about the site, or about

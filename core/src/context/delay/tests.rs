@@ -86,7 +86,7 @@ fn the_usual_round_trip_follows_a_distant_half_and_not_a_slow_tenth() {
 fn peers_that_have_just_become_late_count_for_suspects_and_known_ones_do_not() {
     let slow = [(place(0, 1), LATE), (place(0, 2), LATE)];
     let mut cx = after(&[&slow[..], &[(place(0, 3), PROMPT)]].concat());
-    assert_eq!(cx.lag_of_onset(), LATE * 2);
+    assert_eq!(cx.lag_of_onset(), MAX_ONSET_LAG);
     for _ in 0..10 {
         cx.now = cx.now + cx.params.probe_interval;
         for (from, round_trip) in slow {
