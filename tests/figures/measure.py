@@ -41,6 +41,7 @@ UNTIMED = {
     "a-flood",
     "overload",
     "crash-detection",
+    "the-worst-cases",
     "false-failures",
     "beside-the-model-of-hashicorps-serf",
     "traffic-in-a-mixed-cluster",
