@@ -15,7 +15,10 @@ const LONGEST: usize = 5;
 
 /// One packet.
 #[derive(Debug)]
-#[cfg_attr(not(feature = "tokio"), allow(dead_code))]
+#[cfg_attr(
+    not(feature = "tokio"),
+    allow(dead_code, reason = "only tokio services have sockets")
+)]
 pub(crate) struct Hop {
     /// Its place among the lines of the run.
     pub(super) number: u64,
