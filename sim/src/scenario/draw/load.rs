@@ -24,6 +24,9 @@ impl Model {
         if Draw::apart(seed, 41).has_sick_members(nodes) {
             return Self::draw_with_sick_members(seed, nodes);
         }
+        if Draw::apart(seed, 43).has_sites(nodes) {
+            return Self::draw_with_sites(seed, nodes);
+        }
         let mut operations = Draw::apart(seed, 17);
         let huge = Draw::apart(seed, 31).huge_cluster();
         let large = huge
@@ -58,6 +61,7 @@ impl Model {
         scenario.faults.extend(host_faults);
         scenario.work.extend(workloads);
         scenario.cluster.region_tags = scenario.network.regions.is_some() && !draw.one_in(3);
+        scenario.expect.pairs = true;
         scenario.expect.audit = true;
         scenario.expect.recovers = true;
         scenario.expect.endures = Some(Shape::Any);

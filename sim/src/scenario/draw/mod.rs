@@ -8,6 +8,7 @@ mod redundancy;
 #[cfg(feature = "internal")]
 pub(super) mod services;
 mod sick;
+mod sites;
 mod usage;
 
 use std::time::Duration;

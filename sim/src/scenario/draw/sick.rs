@@ -211,7 +211,7 @@ impl Draw {
         });
         add(&mut work, every(seconds(1))).message = Some(Message {
             nodes: nodes(),
-            payload: 100,
+            payload: self.pick(&[100, 20_000]),
         });
         work
     }

@@ -89,7 +89,7 @@ pub(in crate::scenario) fn run(world: &mut World, limit: Duration, is_audit: boo
         let is_encrypted = work.world.hosts[work.nodes[0]].keyring.is_some();
         let is_large = work.is_uniform_and_large() && work.pick(&[true, true, false]);
         let floods = is_audit && work.can_fill_queue() && work.pick(&[true, false, false, false]);
-        match below(&mut work.rng, if is_encrypted { 19 } else { 13 }) {
+        match below(&mut work.rng, if is_encrypted { 21 } else { 15 }) {
             _ if is_large => work.main_path()?,
             // Without push/pull and redials, a cluster does not recover from every fault.
             _ if work.world.settling_time().is_none() => {}
@@ -109,6 +109,7 @@ pub(in crate::scenario) fn run(world: &mut World, limit: Duration, is_audit: boo
             10 => work.early_prune()?,
             11 => work.lost_datagrams()?,
             12 => work.stall()?,
+            13 | 14 => work.message_across_power_loss()?,
             _ => work.rotate_key()?,
         }
     }

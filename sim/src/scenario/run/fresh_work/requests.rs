@@ -1,4 +1,4 @@
-//! The steps in which the receiver of a request is full, restarts or leaves.
+//! The steps in which the receiver of a request or a message is full, restarts or leaves.
 
 use std::time::Duration;
 
@@ -10,7 +10,29 @@ use crate::World;
 /// A reply that takes longer than the gossip of a leave.
 const LARGE_REPLY: usize = 1 << 20;
 
+/// A message that takes a connection.
+const LARGE_MESSAGE: usize = 20_000;
+
 impl FreshWork<'_> {
+    /// Sends a large message before and after a power loss of its receiver, which ends their connection in silence.
+    pub(super) fn message_across_power_loss(&mut self) -> Step {
+        let (node, peer) = self.two_nodes();
+        self.large_message(node, peer)?;
+        self.world.power_off(peer);
+        self.world.start(peer);
+        let join = self.submit(peer, |world| world.join(peer, &[node]))?;
+        self.outcome(join)?;
+        self.large_message(node, peer)
+    }
+
+    fn large_message(&mut self, node: usize, peer: usize) -> Step {
+        let name = self.world.name(peer).clone();
+        let command = self.submit(node, |world| {
+            world.send(node, &name, &[b'x'; LARGE_MESSAGE])
+        })?;
+        self.expect("a large message arrives", command, &Outcome::Sent(Ok(())))
+    }
+
     /// Runs one of the steps in which a request does not simply get its reply.
     pub(super) fn troubled_request(&mut self) -> Step {
         if !self.has_requests() {
