@@ -64,6 +64,7 @@ described! {
         NoMember => "a node was refused or shared its name",
         Unresponsive => "a node was unresponsive",
         Unhealthy => "a node was unhealthy",
+        ManySick => "over a quarter of the members were sick",
         NoPath => "there was no path",
         PoorPath => "the path was poor",
         Minority => "most nodes had a poor path to it",

@@ -27,6 +27,9 @@ const ROUND_TRIPS: u32 = 6;
 /// Two nodes have a relay if at least one member in this many has a good path to both.
 const RELAY_SHARE: usize = 10;
 
+/// Deadlines apply while at most one running member in this many is sick.
+const SICK_SHARE: usize = 4;
+
 /// The terms between pairs: work is due as in a calm cluster, unless one of the two or their path is at fault.
 #[derive(Debug, Clone)]
 pub(super) struct Health {
@@ -128,6 +131,17 @@ impl Health {
         ])
     }
 
+    /// Returns an excuse if many members have been sick since shortly before `at`. Work depends on others to forward it,
+    /// and a failure on others to confirm it.
+    pub(super) fn epidemic(&self, world: &World, at: Instant) -> Option<Excuse> {
+        let is_sick = |&node: &usize| {
+            let ailment = self.ailment(world, node, at);
+            matches!(ailment, Some(Excuse::Unhealthy | Excuse::Unresponsive))
+        };
+        let sick = world.running().filter(is_sick).count();
+        (sick * SICK_SHARE > world.running().count()).then_some(Excuse::ManySick)
+    }
+
     /// Returns the number of healthy nodes that have had a good path to all of `ends`.
     pub(super) fn peers_of(&self, world: &World, ends: &[usize], at: Instant) -> usize {
         let is_peer = |&node: &usize| {
@@ -195,6 +209,7 @@ impl Terms for Health {
             return Standing::Excused(Excuse::PoorPath);
         };
         self.separation(world, origin, node, since)
+            .or_else(|| self.epidemic(world, since))
             .map_or(Standing::Due(due), Standing::Excused)
     }
 }

@@ -47,7 +47,10 @@ struct Crash {
 impl Crash {
     /// Returns the time that a calm cluster with these settings needs to notice it.
     fn bound(&self, params: &Params, nodes: usize) -> Duration {
-        let suspicion = if self.is_evident && !params.refusal_timeout.is_zero() {
+        // A refused connection counts only if the node dials, and asks two others to do so.
+        let notices_refusals =
+            !params.refusal_timeout.is_zero() && params.stream_ping && params.indirect_checks > 1;
+        let suspicion = if self.is_evident && notices_refusals {
             params.refusal_timeout
         } else {
             longest_suspicion(params, nodes)
@@ -127,6 +130,7 @@ impl Pairs {
                     .absence(world, observer, at)
                     .or_else(|| health.ailment(world, node, at))
                     .or((!has_peers).then_some(Excuse::PoorPath))
+                    .or_else(|| health.epidemic(world, at))
             };
             if world.excuses(Duty::PairDetection, is_unaware.then(excuse).flatten()) {
                 continue;

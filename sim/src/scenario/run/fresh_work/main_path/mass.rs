@@ -16,6 +16,9 @@ const MANY_NEWCOMERS: usize = 120;
 /// once in a million.
 const LOST_ROOTS: u32 = 20;
 
+/// Probe intervals for which the two sides of a partition may allow for a backlog between them.
+const RECOVERY_PROBES: u32 = 45;
+
 impl FreshWork<'_> {
     /// Joins members that no node has heard of, each through any seed.
     pub(super) fn scale_up(&mut self) -> Step {
@@ -88,7 +91,9 @@ impl FreshWork<'_> {
         self.all_refute()?;
         self.nodes.extend(zone);
         self.world.run_until_converged(self.limit)?;
-        self.until_all("local health recovers", |_, it| it.health_score() == 0)
+        self.until_all("local health recovers", |_, it| it.health_score() == 0)?;
+        self.world
+            .run_for(RECOVERY_PROBES * self.world.params.probe_interval)
     }
 
     /// Requires that the nodes learn together that the other side of a partition lists them as failed.

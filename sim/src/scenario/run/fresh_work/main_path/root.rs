@@ -6,8 +6,11 @@ use super::{LARGE_CLUSTER, is_accused};
 use crate::Failure;
 use crate::scenario::run::fresh_work::{FreshWork, Step};
 
-/// Probe intervals after which all nodes must agree on the root.
+/// Probe intervals after which a member that has joined can be the root.
 const ROOT_PROBES: u32 = 12;
+
+/// Probe intervals for which nodes may disagree about the root, because only some have heard that a member is ailing.
+const AILING_PROBES: u32 = 300;
 
 /// A failure takes a suspicion and a verdict. Two roots may each announce them.
 const BATCHES_PER_FAILURE: u64 = 4;
@@ -15,8 +18,23 @@ const BATCHES_PER_FAILURE: u64 = 4;
 impl FreshWork<'_> {
     /// Requires that all nodes with batches name the same root, and returns it.
     pub(super) fn common_root(&mut self) -> Result<usize, Failure> {
-        self.world
-            .run_for(ROOT_PROBES * self.world.params.probe_interval)?;
+        let interval = self.world.params.probe_interval;
+        self.world.run_for(ROOT_PROBES * interval)?;
+        let deadline = self.world.now() + AILING_PROBES * interval;
+        loop {
+            match self.roots()[..] {
+                [Some(root)] => return Ok(root),
+                ref roots if self.world.now() >= deadline => {
+                    let found = format!("{roots:?}");
+                    return Err(self.world.failure("all nodes have the same root", found));
+                }
+                _ => self.world.run_for(ROOT_PROBES * interval)?,
+            }
+        }
+    }
+
+    /// Returns the roots that the nodes with batches name, without repetitions in a row.
+    fn roots(&self) -> Vec<Option<usize>> {
         let root_of = |node: &Node| match node.dissemination() {
             Dissemination::Batches { root } => self.world.index_of(&root),
             _ => None,
@@ -25,10 +43,7 @@ impl FreshWork<'_> {
         let nodes = self.world.nodes().filter(|it| has_batches(it.0));
         let mut roots = Vec::from_iter(nodes.map(|(_, node)| root_of(node)));
         roots.dedup();
-        match roots[..] {
-            [Some(root)] => Ok(root),
-            _ => Err((self.world).failure("all nodes have the same root", format!("{roots:?}"))),
-        }
+        roots
     }
 
     /// Takes the root away just before a member has a refutation to report.
