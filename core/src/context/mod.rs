@@ -4,8 +4,10 @@
 //! - `outbox`: pending actions
 //! - `delay`: how late the answers of a peer or a site may be
 //! - `partition`: the sides of the latest partition
+//! - `bucket`: rate limits
 //! - `dest`, `peer`, `query`: the values that actions carry
 
+pub(crate) mod bucket;
 pub(crate) mod delay;
 pub(crate) mod dest;
 pub(crate) mod outbox;

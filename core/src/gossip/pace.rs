@@ -12,6 +12,7 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 use crate::context::Cx;
+use crate::context::bucket::TokenBucket;
 use crate::time::{Instant, nanos};
 
 /// The pause after the first round.
@@ -24,16 +25,15 @@ pub(super) struct Pace {
     phase: Instant,
     /// The pause after the next round.
     pause: Duration,
-    /// The time at which the token bucket is full again.
-    spent: Instant,
+    rounds: TokenBucket,
 }
 
 impl Pace {
-    pub(super) const fn new(phase: Instant) -> Self {
+    pub(super) fn new(phase: Instant) -> Self {
         Self {
             phase,
             pause: FIRST_PAUSE,
-            spent: Instant::ZERO,
+            rounds: TokenBucket::default(),
         }
     }
 
@@ -50,7 +50,7 @@ impl Pace {
     /// Charges `cost` for the current round, and returns the time of the next.
     pub(super) fn next(&mut self, cost: Duration, cx: &Cx) -> Instant {
         let interval = cx.params.gossip_interval;
-        self.spent = self.spent.max(cx.now) + cost;
+        self.rounds.charge(cost, cx.now);
         let at = cx.now + self.pause;
         self.pause = (self.pause * 3).min(interval);
         match self.affords(at, cx) {
@@ -77,7 +77,8 @@ impl Pace {
         let Some(more) = cx.params.gossip_burst.checked_sub(1) else {
             return false;
         };
-        self.spent <= at + cx.params.gossip_interval * u32::from(more)
+        let burst = cx.params.gossip_interval * u32::from(more);
+        self.rounds.allows(burst, at)
     }
 }
 

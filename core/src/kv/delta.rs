@@ -175,11 +175,12 @@ impl States {
             cx.counters.dropped_implausible += 1;
             return None;
         }
-        let refilled = store.generations_until.max(cx.now) + cx.params.probe_interval;
-        if refilled > cx.now + cx.params.probe_interval * GENERATION_BURST {
+        let cost = cx.params.probe_interval;
+        let burst = cost * (GENERATION_BURST - 1);
+        if !store.generations.allows(burst, cx.now) {
             return None;
         }
-        store.generations_until = refilled;
+        store.generations.charge(cost, cx.now);
         let state = own.begin(generation, run_number(cx), store.clock.tick());
         self.put_state(cx.me, state, members, cx);
         Some(StateUpdate {

@@ -25,12 +25,12 @@ use self::delta::Held;
 pub(crate) use self::delta::StateUpdate;
 use crate::clock::{LamportClock, LamportTime};
 use crate::context::Cx;
+use crate::context::bucket::TokenBucket;
 use crate::context::timers::Timer;
 use crate::event::Event;
 use crate::member::{Name, Slot};
 use crate::membership::Members;
 use crate::sorted::SortedMap;
-use crate::time::Instant;
 
 /// The key-value state of all members.
 #[derive(Debug, Clone, Default, Saved)]
@@ -53,8 +53,8 @@ struct Store {
     unsent: Option<LamportTime>,
     /// The last generation that was broadcast because a push/pull showed that it was missing.
     announced: u64,
-    /// The token bucket for new generations: the time at which it is full again.
-    generations_until: Instant,
+    /// Limits the rate of new generations.
+    generations: TokenBucket,
     /// The peer and the data of a join whose members are waiting for admission.
     deferred: Option<(Name, Vec<u8>)>,
     cluster: ClusterKeys,

@@ -30,12 +30,12 @@ pub(crate) use self::receive::Received;
 use self::routes::Routes;
 use self::search::Search;
 use crate::context::Cx;
+use crate::context::bucket::TokenBucket;
 use crate::member::release::{self, Release};
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::reachability::Detour;
 use crate::sorted::SortedMap;
-use crate::time::Instant;
 use crate::wire::message::Endpoint;
 
 /// The first release that understands path messages.
@@ -86,8 +86,8 @@ pub(crate) struct Paths {
     backoff: Backoff,
     /// The members to try first as relays, the most promising at the front.
     relays: Vec<Slot>,
-    /// When the traffic that this node has relayed would have ended at the permitted rate.
-    relaying_until: Instant,
+    /// Limits the traffic that this node relays.
+    relaying: TokenBucket,
 }
 
 impl Paths {

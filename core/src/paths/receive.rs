@@ -170,12 +170,12 @@ impl Paths {
 
     /// Applies the limit on relaying. Half of the outbox stays free for this node's own traffic.
     fn admit_forward(&mut self, bytes: usize, cx: &mut Cx) -> bool {
-        if self.relaying_until > cx.now + BURST || cx.outbox.is_half_full() {
+        if !self.relaying.allows(BURST, cx.now) || cx.outbox.is_half_full() {
             cx.counters.refused_forwards += 1;
             return false;
         }
         let cost = TIME_PER_DATAGRAM.max(TIME_PER_BYTE * bytes as u32);
-        self.relaying_until = self.relaying_until.max(cx.now) + cost;
+        self.relaying.charge(cost, cx.now);
         true
     }
 

@@ -34,6 +34,7 @@ use serf_derive::Saved;
 use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET};
 pub(crate) use self::steps::RepairHandler;
 use crate::context::Cx;
+use crate::context::bucket::TokenBucket;
 use crate::member::Profile;
 use crate::membership::Members;
 use crate::time::Instant;
@@ -131,8 +132,8 @@ pub(crate) struct Repair {
     pub(crate) received: Option<Checksums>,
     agreed_until: Instant,
     topics: [Schedule; Topic::COMPARED.len()],
-    serving_until: Instant,
-
+    /// Limits the work for peers.
+    serving: TokenBucket,
     fetches: Fetches,
 }
 
@@ -329,18 +330,18 @@ impl Repair {
 
     /// Takes a token for a message that makes this node scan its data. False if there is none.
     pub(crate) fn may_serve(&mut self, cx: &mut Cx) -> bool {
-        if self.serving_until > cx.now + SERVING_BURST {
+        if !self.serving.allows(SERVING_BURST, cx.now) {
             cx.counters.refused_repairs += 1;
             return false;
         }
-        self.serving_until = self.serving_until.max(cx.now) + COST_PER_MESSAGE;
+        self.serving.charge(COST_PER_MESSAGE, cx.now);
         true
     }
 
     /// Accounts for a repair message that this node sends.
     pub(crate) fn on_sent(&mut self, bytes: usize, cx: &mut Cx) {
         cx.counters.repair_bytes_sent += bytes as u64;
-        self.serving_until = self.serving_until.max(cx.now) + COST_PER_BYTE * bytes as u32;
+        self.serving.charge(COST_PER_BYTE * bytes as u32, cx.now);
     }
 }
 
