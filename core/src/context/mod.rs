@@ -4,9 +4,10 @@
 //! - `outbox`: pending actions
 //! - `delay`: how late the answers of a peer or a site may be
 //! - `partition`: the sides of the latest partition
-//! - `bucket`: rate limits
+//! - `bucket`, `backoff`: rate limits, and pauses after fruitless work
 //! - `dest`, `peer`, `query`: the values that actions carry
 
+pub(crate) mod backoff;
 pub(crate) mod bucket;
 pub(crate) mod delay;
 pub(crate) mod dest;

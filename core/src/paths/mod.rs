@@ -6,12 +6,10 @@
 //! - `routes`: the peers that have a detour, and their return to the direct path
 //! - `guess`: the detour that a peer probably needs, judging by its address
 //! - `search`: finding a path when a peer does not answer
-//! - `backoff`: holding searches back after some have found nothing
 //! - `load`: what a path carries, and the tokens of challenges
 //! - `send`: putting datagrams and path messages on a route
 //! - `receive`: answering challenges, and relaying for peers
 
-mod backoff;
 mod guess;
 mod load;
 mod receive;
@@ -25,17 +23,18 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use self::backoff::Backoff;
 pub(crate) use self::receive::Received;
 use self::routes::Routes;
 use self::search::Search;
 use crate::context::Cx;
+use crate::context::backoff::Backoff;
 use crate::context::bucket::TokenBucket;
 use crate::member::release::{self, Release};
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::reachability::Detour;
 use crate::sorted::SortedMap;
+use crate::time::Instant;
 use crate::wire::message::Endpoint;
 
 /// The first release that understands path messages.
@@ -83,7 +82,9 @@ pub(crate) struct Paths {
     #[saved(skip)]
     pub(crate) arrival: Arrival,
     searches: SortedMap<SocketAddr, Search>,
+    /// Holds searches back after some have found nothing, as they do behind a clean split.
     backoff: Backoff,
+    last_fruitless_search: Option<Instant>,
     /// The members to try first as relays, the most promising at the front.
     relays: Vec<Slot>,
     /// Limits the traffic that this node relays.

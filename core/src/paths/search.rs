@@ -51,6 +51,12 @@ const KNOWN_RELAYS: usize = 4;
 /// The datagrams that a search keeps, to send them again on the path that it finds.
 const MAX_HELD: usize = 4;
 
+/// Probe intervals for which a fruitless search is remembered.
+const MEMORY_PROBES: u32 = 20;
+
+/// The longest backoff, in probe intervals.
+const MAX_BACKOFF_PROBES: u32 = 8;
+
 #[derive(Debug, Clone, Saved)]
 pub(super) struct Search {
     peer: Slot,
@@ -224,7 +230,7 @@ impl Paths {
             if search.due <= cx.now {
                 if search.round == search.rounds {
                     self.routes.remove(addr);
-                    self.backoff.on_fruitless(cx);
+                    self.on_fruitless_search(cx);
                     return false;
                 }
                 self.run_round(addr, search, members, cx);
@@ -233,6 +239,18 @@ impl Paths {
             true
         });
         self.searches = searches;
+    }
+
+    /// Backs off after a search that found nothing. The first is free, because members do crash.
+    fn on_fruitless_search(&mut self, cx: &Cx) {
+        let memory = cx.params.probe_interval * MEMORY_PROBES;
+        let earlier = self.last_fruitless_search.replace(cx.now);
+        if earlier.is_some_and(|at| cx.now.since(at) <= memory) {
+            let longest = cx.params.probe_interval * MAX_BACKOFF_PROBES;
+            self.backoff.on_failure(longest, cx);
+        } else {
+            self.backoff.forget_failures();
+        }
     }
 
     fn run_round(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {

@@ -34,6 +34,7 @@ use serf_derive::Saved;
 use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET};
 pub(crate) use self::steps::RepairHandler;
 use crate::context::Cx;
+use crate::context::backoff::Backoff;
 use crate::context::bucket::TokenBucket;
 use crate::member::Profile;
 use crate::membership::Members;
@@ -49,7 +50,7 @@ const FRUITLESS_BUDGET: u32 = 32 << 10;
 /// The backoff for each byte of a repair that changed nothing. It holds the cost of a difference
 /// that cannot be repaired, or that is only in flight, to 1 kB/s.
 const BACKOFF_PER_BYTE: Duration = Duration::from_millis(1);
-const MAX_BACKOFF_PROBES: u8 = 5;
+const MAX_BACKOFF_PROBES: u32 = 5;
 
 /// After this many fruitless repairs of one difference, such as a member for which there is no room,
 /// it is left alone for a push/pull interval. A fault of the network looks the same, so the pause
@@ -71,13 +72,11 @@ const BACKLOG_PATIENCE_PROBES: u32 = 45;
 
 #[derive(Debug, Clone, Copy, Default, Saved)]
 struct Schedule {
-    /// The end of the backoff.
-    paused_until: Instant,
+    /// Grows with the fruitless repairs since the last progress or matching checksum. The first ones back off
+    /// briefly, because the peer may simply have been behind.
+    backoff: Backoff,
     /// When a piece of a backlog last arrived.
     backlog_at: Option<Instant>,
-    /// Fruitless repairs since the last progress or matching checksum. The first ones back off briefly,
-    /// because the peer may simply have been behind.
-    streak: u8,
     /// Fruitless repairs of the current difference.
     fruitless: u8,
     /// The checksums of the last difference: this node's, the peer's, and that of the members.
@@ -93,17 +92,16 @@ impl Schedule {
     }
 
     fn on_progress(&mut self) {
-        self.streak = 0;
+        self.backoff.forget_failures();
         self.fruitless = 0;
         self.stuck_until = Instant::ZERO;
     }
 
     /// Backs off after a delta of `bytes` that changed nothing. `spent` is what led to it.
     fn on_no_progress(&mut self, spent: u32, bytes: usize, cx: &Cx) {
-        let backoff = BACKOFF_PER_BYTE * spent.saturating_add(bytes as u32);
-        self.streak = MAX_BACKOFF_PROBES.min(self.streak + 1);
-        let longest = cx.params.probe_interval * self.streak.into();
-        self.paused_until = cx.now + backoff.min(longest);
+        let cost = BACKOFF_PER_BYTE * spent.saturating_add(bytes as u32);
+        let longest = cx.params.probe_interval * MAX_BACKOFF_PROBES;
+        self.backoff.on_failure(cost.min(longest), cx);
         let [own, theirs, _] = self.difference;
         // After an empty delta this node may be ahead, and its peers need its checksum to find out.
         let is_behind = own != theirs && bytes > 0;
@@ -144,7 +142,7 @@ impl Repair {
         for (checksum, schedule) in own.topics.iter_mut().zip(&self.topics) {
             let stuck = cx.now < schedule.stuck_until && *checksum == schedule.difference[0];
             let is_receiving = schedule.has_received_backlog(BACKLOG_PROBES, cx);
-            if stuck || is_receiving || cx.now < schedule.paused_until {
+            if stuck || is_receiving || schedule.backoff.is_active(cx) {
                 *checksum = 0;
             }
         }
@@ -177,7 +175,7 @@ impl Repair {
                 schedule.stuck_until = Instant::ZERO;
             }
             if own == theirs {
-                schedule.streak = 0;
+                schedule.backoff.forget_failures();
             }
             (own != theirs && schedule.stuck_until <= cx.now).then_some(topic)
         });
@@ -253,7 +251,7 @@ impl Repair {
             return true;
         }
         let in_flight = self.fetches.in_flight(topic, cx);
-        let is_paused = cx.now < self.topics[topic as usize].paused_until;
+        let is_paused = self.topics[topic as usize].backoff.is_active(cx);
         if in_flight == 0 && !is_paused && !self.is_receiving_backlog(topic, cx) {
             return true;
         }
@@ -359,10 +357,13 @@ mod tests {
     fn backoff(repair: &mut Repair, cx: &Cx) -> u32 {
         let schedule = &mut repair.topics[Topic::Members as usize];
         schedule.on_no_progress(20_000, 0, cx);
-        let pause = schedule.paused_until;
-        pause
-            .since(cx.now)
-            .div_duration_f32(cx.params.probe_interval) as u32
+        let mut later = cx.clone();
+        let mut intervals = 0;
+        while schedule.backoff.is_active(&later) {
+            later.now = later.now + cx.params.probe_interval;
+            intervals += 1;
+        }
+        intervals
     }
 
     #[test]

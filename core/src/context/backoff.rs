@@ -1,0 +1,38 @@
+//! The pause after fruitless work, such as a repair that changed nothing or a search that found no path.
+
+use core::time::Duration;
+
+use serf_derive::Saved;
+
+use super::Cx;
+use crate::time::Instant;
+
+/// A pause that grows by one probe interval with each failure in a row.
+#[derive(Debug, Clone, Copy, Default, Saved)]
+pub(crate) struct Backoff {
+    failures: u8,
+    until: Instant,
+}
+
+impl Backoff {
+    /// Begins the next pause, which lasts for `limit` at most.
+    pub(crate) fn on_failure(&mut self, limit: Duration, cx: &Cx) {
+        self.failures = self.failures.saturating_add(1);
+        self.until = cx.now + limit.min(cx.params.probe_interval * self.failures.into());
+    }
+
+    /// Makes the next pause the shortest. The current one goes on.
+    pub(crate) const fn forget_failures(&mut self) {
+        self.failures = 0;
+    }
+
+    /// Ends the current pause.
+    pub(crate) const fn end(&mut self) {
+        self.until = Instant::ZERO;
+    }
+
+    #[inline]
+    pub(crate) fn is_active(self, cx: &Cx) -> bool {
+        cx.now < self.until
+    }
+}
