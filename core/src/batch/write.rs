@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use super::codec::{Encoder, Suffix, Update, fingerprint};
+use super::pace::FULL_QUEUE;
 use super::queue::{Changes, Queue};
 use crate::context::Cx;
 use crate::intent::Intent;
@@ -12,9 +13,6 @@ use crate::wire::message::{Alive, RawName};
 
 /// A batch ends after this many bytes. The rest follows in the next one.
 const MAX_BATCH: usize = 256 << 10;
-
-/// With more suspects than this, a batch does not name their accusers.
-const MAX_ACCUSERS: usize = 64;
 
 /// The receiver of the updates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,7 +87,7 @@ fn write_member<'a>(
     }
 
     let profile = || fingerprint(&record.profile, incarnation);
-    let is_outage = members.table().count(State::Suspect) > MAX_ACCUSERS;
+    let is_outage = members.table().count(State::Suspect) > FULL_QUEUE;
     let update = match (record.state(), changes.state) {
         (State::Suspect | State::Dead, _) if changes.verdict => {
             Update::Dead(incarnation, profile())

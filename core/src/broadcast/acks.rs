@@ -13,11 +13,13 @@ use serf_derive::Saved;
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
+use crate::limits::MAX_COMMANDS;
 use crate::sorted::SortedMap;
 use crate::wire::message::{HopAck, Message};
 
-/// How long an ack waits for data. It is well below the least that a timeout adds to a round trip.
-const ACK_DELAY: Duration = Duration::from_millis(2);
+/// How long acks or items wait for more to fill their packet on a fast link. It is well below the least that a
+/// timeout adds to a round trip.
+pub(super) const FILL_DELAY: Duration = Duration::from_millis(2);
 
 /// The acks for one peer that are sent without waiting any longer.
 pub(super) const MAX_DELAYED_ACKS: usize = 8;
@@ -25,9 +27,6 @@ pub(super) const MAX_DELAYED_ACKS: usize = 8;
 /// Bounds on what waits. Beyond them acks are dropped, and their hops are retransmitted.
 const MAX_PEERS: usize = 4096;
 const MAX_PER_PEER: usize = 1024;
-
-/// The fragmented messages whose receipts are remembered.
-const MAX_REASSEMBLED: usize = 256;
 
 /// The encoded size of an ack or a receipt, at most.
 const ACK_SIZE: usize = 12;
@@ -70,8 +69,8 @@ impl Waiting {
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Acks {
     waiting: SortedMap<SocketAddr, Waiting>,
-    /// The hash and the id of recent messages that came in fragments. If an ack is lost, only some of those are
-    /// sent again.
+    /// The hash and the id of recent messages that came in fragments, as many as a peer can have in flight. If an
+    /// ack is lost, only some of the fragments are sent again.
     reassembled: VecDeque<(u64, u64)>,
 }
 
@@ -90,7 +89,7 @@ impl Acks {
         waiting.acks.push(PendingAck::Hop(ack));
         let hops = waiting.acks.iter().filter(|ack| ack.is_hop());
         if may_wait && !waiting.is_due && hops.count() < MAX_DELAYED_ACKS {
-            cx.timers.set_earlier(Timer::Ack, cx.now + ACK_DELAY);
+            cx.timers.set_earlier(Timer::Ack, cx.now + FILL_DELAY);
         } else {
             waiting.release(to, cx);
         }
@@ -107,7 +106,7 @@ impl Acks {
 
     /// Remembers that the payload with this hash was the message `id`, and has been accepted.
     pub(crate) fn on_reassembled(&mut self, hash: u64, id: u64) {
-        if self.reassembled.len() >= MAX_REASSEMBLED {
+        if self.reassembled.len() >= MAX_COMMANDS {
             self.reassembled.pop_back();
         }
         self.reassembled.push_front((hash, id));

@@ -15,6 +15,11 @@ use crate::wire::message::Payload;
 /// Bytes queued for a child above which senders should wait.
 const CONGESTED_BYTES: usize = 32 << 10;
 
+/// Returns true if a link may queue this many of the application's bytes. The other half of its queue is for forwarding.
+pub(crate) const fn fits_queue(bytes: usize) -> bool {
+    bytes <= MAX_QUEUED_BYTES / 2
+}
+
 impl Broadcast {
     /// Returns true if senders should wait.
     pub(crate) fn is_congested(&self, members: &Members, cx: &Cx) -> bool {
@@ -37,7 +42,7 @@ impl Broadcast {
     /// Refuses a new broadcast if the queues are half full, or if senders have ignored a full uplink for a probe
     /// interval. The rest of the room, and of an item's lifetime, is for forwarding.
     pub(crate) fn check_capacity(&self, cx: &Cx) -> Result<(), CommandError> {
-        let is_full = |link: &Link| Some(link.backlog(cx)? > MAX_QUEUED_BYTES / 2);
+        let is_full = |link: &Link| Some(!fits_queue(link.backlog(cx)?));
         if self.most_children(is_full) || self.is_saturated(cx.params.probe_interval * 2, cx) {
             return Err(CommandError::Overloaded);
         }

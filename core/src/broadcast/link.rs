@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use super::acks::MAX_DELAYED_ACKS;
+use super::acks::{FILL_DELAY, MAX_DELAYED_ACKS};
 use super::congestion::{Flight, RoundTrip, Window, queueing_limit};
 use super::item::Item;
 use super::ring::Sector;
@@ -42,9 +42,6 @@ const MAX_BYPASS_ATTEMPTS: u8 = 4;
 
 /// Probe intervals after which an item is dropped.
 pub(super) const LIFETIME_PROBES: u32 = 5;
-
-/// How long a partial packet waits for an outstanding ack on a fast link.
-const FILL_DELAY: Duration = Duration::from_millis(2);
 
 /// How long an item waits before it goes to a legacy peer. The peer gossips it on, and that copy
 /// should not overtake the tree.

@@ -26,6 +26,7 @@ use serf_derive::Saved;
 
 use self::acks::Acks;
 pub(crate) use self::acks::PendingAck;
+pub(crate) use self::backpressure::fits_queue;
 use self::fragments::Reassembly;
 use self::item::Item;
 use self::link::{LIFETIME_PROBES, Link};

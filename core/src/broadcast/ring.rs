@@ -20,7 +20,7 @@ const FAN_OUT: usize = 4;
 const MAX_GROUPS: usize = 8;
 
 /// The neighbours of a member on each side. With two, one slow member does not separate the others.
-const NEIGHBOURS: usize = 2;
+pub(super) const NEIGHBOURS: usize = 2;
 
 /// The positions after `after`, up to and including `after + span`, wrapping around.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::item::Item;
 use super::link::Link;
 use super::links::{Links, NEAR};
-use super::ring::{RingView, Sector};
+use super::ring::{NEIGHBOURS, RingView, Sector};
 use crate::context::Cx;
 use crate::context::delay::TIMEOUT_MARGIN;
 use crate::context::peer::{Peer, PeerId};
@@ -20,9 +20,6 @@ use crate::sorted::SortedMap;
 
 /// A child is bypassed if its link is this many times slower than its successor's.
 const SLOW_FACTOR: u32 = 4;
-
-/// The members after a slow child that may take its range. If they are slow too, so is the path to all of them.
-const SUCCESSORS: usize = 2;
 
 /// Payloads in each of the two generations of [`Forwarded`].
 const FORWARDED_PAYLOADS: usize = 2048;
@@ -56,7 +53,8 @@ pub(super) fn cover(
             let next = ring.get(members.start + 1);
             // A sector cannot separate two members at one position, so this node sends to both.
             let shares_position = next.profile.position == child.profile.position;
-            let successors = (members.start + 1..members.end.min(first + 1 + SUCCESSORS))
+            // If the first member's neighbours are slow too, so is the path to all of them.
+            let successors = (members.start + 1..members.end.min(first + 1 + NEIGHBOURS))
                 .map(|index| ring.get(index));
             let yields_range = shares_position || is_slower(child, successors, links, cx);
             if !yields_range {

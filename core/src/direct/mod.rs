@@ -26,7 +26,7 @@ use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::action::{CommandId, Outcome, StreamFailure, StreamId};
-use crate::broadcast::Broadcast;
+use crate::broadcast::{Broadcast, fits_queue};
 use crate::context::Cx;
 use crate::context::peer::Peer;
 use crate::context::timers::Timer;
@@ -42,9 +42,8 @@ use crate::transport::Transport;
 use crate::transport::streams::Role;
 use crate::wire::message::{self, DirectKind, Payload, StreamMessage};
 
-/// The maximum size of a message on a link. Above this many bytes in flight to a peer, all use streams.
+/// The maximum size of a message on a link.
 const LINK_MESSAGE: usize = 16 << 10;
-const LINK_BYTES: usize = 1 << 20;
 
 /// Streams per message. Only a reset is retried, which is how a peer sheds excess connections.
 const MAX_ATTEMPTS: u32 = 4;
@@ -174,7 +173,7 @@ impl Direct {
         cx.counters.messages_sent += 1;
         let command = cx.take_command();
         let id = self.ids(&name).start() | u64::from(command.0 as u32);
-        let fits_link = linked && !is_local && bytes <= LINK_BYTES;
+        let fits_link = linked && !is_local && fits_queue(bytes);
         let mut outgoing = Outgoing {
             command,
             to: name,

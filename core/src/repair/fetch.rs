@@ -31,8 +31,8 @@ const BYTES_PER_LISTED_KEY: u32 = 64;
 /// The fetches of one topic at once: one that this node has begun, and one that a neighbour has offered.
 pub(super) const MAX_FETCHES: usize = 2;
 
-/// Probe intervals of silence that end a fetch whose peer has begun to answer.
-const SILENCE_PROBES: u32 = 3;
+/// Probe intervals of silence that end a transfer: a fetch whose peer has begun to answer, or a backlog.
+pub(super) const SILENCE_PROBES: u32 = 3;
 
 #[derive(Debug, Clone, Copy, Saved)]
 pub(super) struct Fetch {

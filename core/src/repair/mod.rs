@@ -31,7 +31,7 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET};
+use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET, SILENCE_PROBES};
 pub(crate) use self::steps::RepairHandler;
 use crate::context::Cx;
 use crate::context::backoff::Backoff;
@@ -40,9 +40,6 @@ use crate::member::Profile;
 use crate::membership::Members;
 use crate::time::Instant;
 use crate::wire::message::{Checksums, Topic};
-
-/// Probe intervals after a piece of a backlog in which the next is expected.
-const BACKLOG_PROBES: u32 = 3;
 
 /// The budget up to which a fetch goes on without progress. Entries that this node cannot apply may come first.
 const FRUITLESS_BUDGET: u32 = 32 << 10;
@@ -141,7 +138,7 @@ impl Repair {
     pub(crate) fn advertise(&self, mut own: Checksums, cx: &Cx) -> Checksums {
         for (checksum, schedule) in own.topics.iter_mut().zip(&self.topics) {
             let stuck = cx.now < schedule.stuck_until && *checksum == schedule.difference[0];
-            let is_receiving = schedule.has_received_backlog(BACKLOG_PROBES, cx);
+            let is_receiving = schedule.has_received_backlog(SILENCE_PROBES, cx);
             if stuck || is_receiving || schedule.backoff.is_active(cx) {
                 *checksum = 0;
             }
@@ -199,7 +196,7 @@ impl Repair {
 
     /// Returns true if a backlog of this topic is arriving.
     pub(crate) fn is_receiving_backlog(&self, topic: Topic, cx: &Cx) -> bool {
-        self.topics[topic as usize].has_received_backlog(BACKLOG_PROBES, cx)
+        self.topics[topic as usize].has_received_backlog(SILENCE_PROBES, cx)
     }
 
     /// Returns true if gaps may be given up. Their events may otherwise be further back in a backlog.
@@ -319,7 +316,7 @@ impl Repair {
         } else if let Some(fetch) = ended
             && !delta.is_progress
             && !is_overtaken
-            && !schedule.has_received_backlog(BACKLOG_PROBES, cx)
+            && !schedule.has_received_backlog(SILENCE_PROBES, cx)
         {
             schedule.on_no_progress(fetch.spent, delta.bytes, cx);
         }
