@@ -25,9 +25,6 @@ pub(crate) const MAX_QUEUED: usize = 4096;
 /// The number of consecutive messages that a fill skips for their size before it gives up.
 const MAX_MISSES: u32 = 8;
 
-/// The capacity that an empty queue keeps after a burst.
-const KEEP: usize = 64;
-
 /// A message that can be queued.
 pub(crate) trait Broadcast {
     /// The key by which messages supersede each other.
@@ -204,9 +201,9 @@ impl<M: Broadcast> Broadcasts<M> {
         self.finished.pop()
     }
 
-    /// Releases the memory of an empty queue after a burst.
+    /// Releases the memory of an empty queue.
     pub(crate) fn shrink_if_idle(&mut self) {
-        if self.is_empty() && self.entries.capacity() > KEEP {
+        if self.is_empty() {
             (self.entries, self.free, self.tiers) = Default::default();
         }
     }
