@@ -20,9 +20,6 @@ pub(super) const MAX_BUDGET: u32 = 512 << 10;
 /// The factor by which the budget can grow from one delta to the next.
 const GROWTH: u32 = 4;
 
-/// The entries that a request lists at most, so that it fits in a link's queue.
-const MAX_LISTED: usize = 32_768;
-
 /// The bytes of budget that allow a request to list one entry. The versions of the cluster's keys are long, and
 /// it takes few of them to ask for much data.
 const BYTES_PER_LISTED: u32 = 8;
@@ -110,12 +107,13 @@ impl Fetches {
     }
 
     /// Returns how many entries a request to a peer may list, so that it is not much larger than its answer.
+    /// With the largest budget it still fits in a link's queue, because an entry takes at most 28 bytes.
     pub(super) fn max_listed(&self, topic: Topic, peer: SocketAddr) -> usize {
         let bytes = match topic {
             Topic::ClusterKeys => BYTES_PER_LISTED_KEY,
             _ => BYTES_PER_LISTED,
         };
-        MAX_LISTED.min((self.budget(topic, peer) / bytes) as usize)
+        (self.budget(topic, peer) / bytes) as usize
     }
 
     /// Records a request that has cost `spent` bytes so far, and returns its budget.
