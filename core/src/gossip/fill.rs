@@ -15,9 +15,6 @@ use crate::transport::writer::Writer;
 use crate::user_event::UserEvent;
 use crate::wire::message::{Accusation, Message, RawName, SerfMessage};
 
-/// A lower bound on the encoded size of a message.
-const SHORTEST: usize = 8;
-
 impl Gossip {
     /// Returns `true` if a queue may be non-empty.
     #[inline(always)]
@@ -54,9 +51,6 @@ impl Gossip {
             self.fill_with_messages(writer, limit, exposed);
         }
         self.updates.fill(limit, |&Update { subject, by }| {
-            if writer.remaining() < SHORTEST {
-                return Offer::Full;
-            }
             let by = || members.name_of(by).unwrap_or(&cx.name);
             match members.get(subject) {
                 Some(record) if !push_update(writer, record, by) => Offer::TooLong,
@@ -113,7 +107,7 @@ fn fill_from<T: Broadcast>(
     }
     let mut first = true;
     queue.fill(limit, |item| {
-        if writer.remaining() < SHORTEST || (!first && writer.remaining() <= keep_free) {
+        if !first && writer.remaining() <= keep_free {
             return Offer::Full;
         }
         if !writer.push(&Message::Serf(message(item))) {
