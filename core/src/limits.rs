@@ -108,6 +108,9 @@ fn response_len(response: &QueryResponse<'_>) -> usize {
     serf_message_len(&SerfMessage::QueryResponse(*response))
 }
 
+/// Bytes of bookkeeping that a buffered fragment or change counts for, so that empty ones are bounded too.
+pub(crate) const BUFFERED_OVERHEAD: usize = 96;
+
 /// The maximum number of commands of one kind in flight.
 pub(crate) const MAX_COMMANDS: usize = 256;
 

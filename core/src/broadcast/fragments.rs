@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::limits::BUFFERED_OVERHEAD;
 use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::{Fragment, Payload};
@@ -18,9 +19,6 @@ const FRAGMENT_OVERHEAD: usize = 18;
 /// Bounds on incomplete payloads. Above either, the least recently extended one is dropped.
 const MAX_PARTIAL_BYTES: usize = 4 << 20;
 const MAX_PARTIAL_PAYLOADS: usize = 512;
-
-/// Bytes of bookkeeping that a stored fragment counts for.
-const STORED_OVERHEAD: usize = 64;
 
 /// Encodes a payload as pieces of at most `limit` bytes.
 pub(super) fn split(payload: &Payload<'_>, limit: usize) -> Vec<Vec<u8>> {
@@ -68,8 +66,8 @@ impl Reassembly {
         }
         let partial = self.partial.entry(fragment.hash).or_default();
         partial.pieces.entry(fragment.index).or_insert_with(|| {
-            partial.bytes += fragment.bytes.len() + STORED_OVERHEAD;
-            self.bytes += fragment.bytes.len() + STORED_OVERHEAD;
+            partial.bytes += fragment.bytes.len() + BUFFERED_OVERHEAD;
+            self.bytes += fragment.bytes.len() + BUFFERED_OVERHEAD;
             fragment.bytes.to_vec()
         });
         partial.extended = now;

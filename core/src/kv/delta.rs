@@ -12,6 +12,7 @@ use super::data::{Merged, NodeState, is_plausible};
 use super::{States, run_number};
 use crate::clock::LamportTime;
 use crate::context::Cx;
+use crate::limits::BUFFERED_OVERHEAD;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::reconcile::{Delta, Entry, Request};
@@ -22,9 +23,6 @@ use crate::wire::native::append_item;
 
 /// The size limit of buffered out-of-order changes, in bytes. Repair recovers any that do not fit.
 const MAX_HELD_BYTES: usize = 1 << 20;
-
-/// The overhead charged per buffered change, in bytes.
-const HELD_OVERHEAD: usize = 96;
 
 /// A node starts one generation per probe interval, after a burst of this many. Two nodes that share
 /// a name would otherwise outbid each other at network speed. Repair reports a skipped one again.
@@ -54,7 +52,7 @@ struct HeldChange {
 
 impl Held {
     fn insert(&mut self, slot: Slot, delta: &StateDelta<'_>, received: Instant) {
-        let size = delta.changes.len() + HELD_OVERHEAD;
+        let size = delta.changes.len() + BUFFERED_OVERHEAD;
         if self.bytes + size <= MAX_HELD_BYTES {
             let key = (slot, delta.generation, delta.since);
             self.changes.entry(key).or_insert_with(|| {
@@ -73,7 +71,7 @@ impl Held {
         let reached = (slot, 0, LamportTime::ZERO)..=(slot, state.generation(), state.upto());
         let (&key, _) = self.changes.range(reached).next()?;
         let change = self.changes.remove(&key)?;
-        self.bytes -= change.encoded.len() + HELD_OVERHEAD;
+        self.bytes -= change.encoded.len() + BUFFERED_OVERHEAD;
         Some((key.1, key.2, change))
     }
 
@@ -83,7 +81,7 @@ impl Held {
         self.bytes = self
             .changes
             .values()
-            .map(|it| it.encoded.len() + HELD_OVERHEAD)
+            .map(|it| it.encoded.len() + BUFFERED_OVERHEAD)
             .sum();
     }
 }
