@@ -68,6 +68,9 @@ pub(crate) fn relayed_response_len(response: &QueryResponse<'_>, relay: &Relay<'
     serf_message_len(&SerfMessage::Relay(*relay)) + response_len(response)
 }
 
+/// Bytes up to which a packet is small: it fits any ordinary path, and fills no queue.
+pub(crate) const SMALL_PACKET: usize = 400;
+
 /// The checksum and type byte of a memberlist packet. Any message is smaller in the native format.
 const PACKET: usize = 5 + 1;
 

@@ -16,6 +16,7 @@ use super::ring::Sector;
 use crate::context::Cx;
 use crate::context::delay::Place;
 use crate::context::peer::Peer;
+use crate::limits::SMALL_PACKET;
 use crate::time::Instant;
 use crate::wire::message::{Class, Payload, Topic};
 
@@ -30,9 +31,6 @@ const SILENT_TIMEOUTS: u8 = 2;
 
 /// Consecutive timeouts after which exponential backoff starts.
 const BACKOFF_TIMEOUTS: u8 = 3;
-
-/// Bytes of items that fit any ordinary path, so that their loss says nothing about its MTU.
-const SMALL_PACKET: usize = 400;
 
 /// Transmissions after which an item is dropped.
 const MAX_ATTEMPTS: u8 = 8;

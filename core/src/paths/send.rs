@@ -10,6 +10,7 @@ use super::{MAX_NESTING, Paths, Route, endpoint, may_support_paths};
 use crate::context::Cx;
 use crate::context::dest::Dest;
 use crate::context::outbox::{Carrier, Output};
+use crate::limits::SMALL_PACKET;
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::membership::table::record::Record;
@@ -18,9 +19,6 @@ use crate::wire::message::{Fragment, Leg, PathBody, PathMessage};
 
 /// Bytes that a leg adds to a datagram or a fragment of one, at most, without its two names.
 const LEG_OVERHEAD: usize = 48;
-
-/// Bytes up to which a datagram always goes directly too. Acks then get through where a detour works one way only.
-const SMALL_DATAGRAM: usize = 256;
 
 impl Paths {
     /// Sends a finished datagram on its peer's detour, if there is one. Returns `true` if that replaces the
@@ -50,7 +48,8 @@ impl Paths {
             self.challenge(usage.peer, Route::Direct, members, cx);
         }
         self.send_datagram(usage.peer, usage.route, datagram, nesting, members, cx);
-        usage.is_fresh && datagram.len() > SMALL_DATAGRAM && !self.is_chain(usage.route, members)
+        // Acks are small, so they get through where a detour works one way only.
+        usage.is_fresh && datagram.len() > SMALL_PACKET && !self.is_chain(usage.route, members)
     }
 
     /// Returns `true` if a route's relay needs a relay itself. What has arrived through it then shows nothing about
