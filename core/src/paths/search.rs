@@ -45,9 +45,6 @@ const RELAYS_PER_ROUND: usize = 3;
 /// The slots that a round examines for random relays. Most members may be suspects.
 const MAX_DRAWS: usize = 64;
 
-/// The relays that are remembered.
-const KNOWN_RELAYS: usize = 4;
-
 /// The datagrams that a search keeps, to send them again on the path that it finds.
 const MAX_HELD: usize = 4;
 
@@ -375,11 +372,11 @@ impl Paths {
         self.searches = searches;
     }
 
-    /// Makes a member the first relay that later searches try.
+    /// Makes a member the first relay that later searches try. As many are remembered as one round tries.
     pub(crate) fn prefer_relay(&mut self, relay: Slot) {
         self.backoff.end();
         self.relays.retain(|known| *known != relay);
-        self.relays.truncate(KNOWN_RELAYS - 1);
+        self.relays.truncate(RELAYS_PER_ROUND - 1);
         self.relays.insert(0, relay);
     }
 
