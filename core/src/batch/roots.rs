@@ -13,6 +13,7 @@ use serf_derive::Saved;
 
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
+use crate::context::partition::HEALING_PROBES;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::Record;
@@ -21,9 +22,6 @@ use crate::time::Instant;
 /// The members that are tried in turn. A side with a tenth of the cluster has one of them in 97 %
 /// of all partitions.
 const CANDIDATES: usize = 32;
-
-/// Probe intervals for which a member counts as recent after it has become live.
-const RECENT_PROBES: u32 = 10;
 
 /// A cache of the live members with the lowest name hashes, in that order. It includes those that cannot
 /// be roots now, because a leave can be refuted and an agent upgraded.
@@ -105,7 +103,7 @@ impl Roots {
         let candidate = Candidate {
             id,
             slot,
-            recent_until: cx.now + cx.params.probe_interval * RECENT_PROBES,
+            recent_until: cx.now + cx.params.probe_interval * HEALING_PROBES,
         };
         let index = self.0.partition_point(|it| it.id < id);
         self.0.insert(index, candidate);

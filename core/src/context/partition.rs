@@ -17,7 +17,7 @@ use crate::time::Instant;
 const EPISODE_PROBES: u32 = 15;
 
 /// Probe intervals for which two sides are healing if their link shows no sign of load.
-const HEALING_PROBES: u32 = 12;
+pub(crate) const HEALING_PROBES: u32 = 12;
 
 /// Fewer members than this on either side do not fill a link.
 const SMALLEST_SIDE: usize = 3;
