@@ -7,6 +7,9 @@ use serf_derive::Saved;
 use super::Cx;
 use crate::time::Instant;
 
+/// The longest pause, in probe intervals.
+const MAX_BACKOFF_PROBES: u8 = 5;
+
 /// A pause that grows by one probe interval with each failure in a row.
 #[derive(Debug, Clone, Copy, Default, Saved)]
 pub(crate) struct Backoff {
@@ -17,7 +20,7 @@ pub(crate) struct Backoff {
 impl Backoff {
     /// Begins the next pause, which lasts for `limit` at most.
     pub(crate) fn on_failure(&mut self, limit: Duration, cx: &Cx) {
-        self.failures = self.failures.saturating_add(1);
+        self.failures = MAX_BACKOFF_PROBES.min(self.failures + 1);
         self.until = cx.now + limit.min(cx.params.probe_interval * self.failures.into());
     }
 

@@ -13,7 +13,7 @@ use serf_derive::Saved;
 use super::load::Load;
 use super::{Paths, Route, may_support_paths};
 use crate::context::Cx;
-use crate::context::delay::Place;
+use crate::context::delay::{PEER_MEMORY_PROBES, Place};
 use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
@@ -47,12 +47,6 @@ const MAX_DRAWS: usize = 64;
 
 /// The datagrams that a search keeps, to send them again on the path that it finds.
 const MAX_HELD: usize = 4;
-
-/// Probe intervals for which a fruitless search is remembered.
-const MEMORY_PROBES: u32 = 20;
-
-/// The longest backoff, in probe intervals.
-const MAX_BACKOFF_PROBES: u32 = 8;
 
 #[derive(Debug, Clone, Saved)]
 pub(super) struct Search {
@@ -240,11 +234,10 @@ impl Paths {
 
     /// Backs off after a search that found nothing. The first is free, because members do crash.
     fn on_fruitless_search(&mut self, cx: &Cx) {
-        let memory = cx.params.probe_interval * MEMORY_PROBES;
+        let memory = cx.params.probe_interval * PEER_MEMORY_PROBES;
         let earlier = self.last_fruitless_search.replace(cx.now);
         if earlier.is_some_and(|at| cx.now.since(at) <= memory) {
-            let longest = cx.params.probe_interval * MAX_BACKOFF_PROBES;
-            self.backoff.on_failure(longest, cx);
+            self.backoff.on_failure(Duration::MAX, cx);
         } else {
             self.backoff.forget_failures();
         }

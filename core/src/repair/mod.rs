@@ -47,7 +47,6 @@ const FRUITLESS_BUDGET: u32 = 32 << 10;
 /// The backoff for each byte of a repair that changed nothing. It holds the cost of a difference
 /// that cannot be repaired, or that is only in flight, to 1 kB/s.
 const BACKOFF_PER_BYTE: Duration = Duration::from_millis(1);
-const MAX_BACKOFF_PROBES: u32 = 5;
 
 /// After this many fruitless repairs of one difference, such as a member for which there is no room,
 /// it is left alone for a push/pull interval. A fault of the network looks the same, so the pause
@@ -97,8 +96,7 @@ impl Schedule {
     /// Backs off after a delta of `bytes` that changed nothing. `spent` is what led to it.
     fn on_no_progress(&mut self, spent: u32, bytes: usize, cx: &Cx) {
         let cost = BACKOFF_PER_BYTE * spent.saturating_add(bytes as u32);
-        let longest = cx.params.probe_interval * MAX_BACKOFF_PROBES;
-        self.backoff.on_failure(cost.min(longest), cx);
+        self.backoff.on_failure(cost, cx);
         let [own, theirs, _] = self.difference;
         // After an empty delta this node may be ahead, and its peers need its checksum to find out.
         let is_behind = own != theirs && bytes > 0;
