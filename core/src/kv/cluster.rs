@@ -127,7 +127,7 @@ impl ClusterKeys {
             latest.extend(after.as_ref().map(|it| it[order].clone()));
         }
         for (order, other) in [(0, 1), (1, 0)] {
-            if self.tombstones[order].len() > ClusterState::REMEMBERED_DELETIONS
+            if self.tombstones[order].len() > data::REMEMBERED_DELETIONS
                 && let Some((_, key)) = self.tombstones[order].pop_first()
                 && tombstone(state, &key)
                     .is_some_and(|it| !self.tombstones[other].contains(&it[other]))

@@ -20,6 +20,10 @@ use crate::wire::native::{self, Items, append_item};
 /// visits all keys.
 const MAX_RECENT: usize = 4096;
 
+/// How many of the latest deletions a node remembers. They do not expire, so a node may be offline for
+/// any time, but one that has missed more deletions brings the older keys back.
+pub(crate) const REMEMBERED_DELETIONS: usize = 10_000;
+
 /// The start of the saved form. A checksum and a list of changes follow.
 const FILE_HEADER: &[u8] = b"serf cluster keys 1\n";
 
@@ -118,7 +122,7 @@ impl ClusterState {
 
     /// How many of the latest deletions a node remembers.
     #[cfg(feature = "internal")]
-    pub const REMEMBERED_DELETIONS: usize = 10_000;
+    pub const REMEMBERED_DELETIONS: usize = REMEMBERED_DELETIONS;
 
     /// Returns the value of a key.
     #[must_use]

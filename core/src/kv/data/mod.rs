@@ -26,7 +26,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::cluster::ClusterChange;
+pub(crate) use self::cluster::{ClusterChange, REMEMBERED_DELETIONS};
 pub use self::cluster::{ClusterState, ClusterValue};
 pub(crate) use self::merge::{Merged, is_plausible};
 pub(crate) use self::stamp::Stamp;
