@@ -7,10 +7,12 @@
 //! queue can hold it. A request stays in flight until its reply arrives. All of the sender's limits
 //! are per peer.
 //!
+//! - `outgoing`: a message in flight, and its stages
 //! - `shortcut`: a kept stream instead of the link, for a busy peer
 //! - `receive`: delivery, and the filter for duplicates
 //! - `refusal`: ending a call whose answer cannot come
 
+mod outgoing;
 mod receive;
 mod refusal;
 mod shortcut;
@@ -18,14 +20,14 @@ mod shortcut;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
-use core::net::SocketAddr;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
 use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::action::{CommandId, Outcome, StreamFailure, StreamId};
+use self::outgoing::{Outgoing, Released, Stage};
+use crate::action::{CommandId, Outcome, StreamFailure};
 use crate::broadcast::{Broadcast, fits_queue};
 use crate::context::Cx;
 use crate::context::peer::Peer;
@@ -76,38 +78,6 @@ pub(crate) struct Direct {
     pub(crate) is_departing: bool,
     /// Hashes of received messages: the current generation and the previous one.
     received: [SortedSet<u64>; 2],
-}
-
-#[derive(Debug, Clone, Saved)]
-struct Released {
-    stream: StreamId,
-    message: u64,
-    deadline: Instant,
-}
-
-#[derive(Debug, Clone, Saved)]
-pub(crate) struct Outgoing {
-    pub(crate) command: CommandId,
-    to: Name,
-    addr: SocketAddr,
-    kind: DirectKind,
-    payload: Arc<[u8]>,
-    /// When to fall back to a stream. The far future while it has one or awaits its reply.
-    due: Instant,
-    /// When to try the link too, if the message began on a stream that has not connected yet, or on a shortcut.
-    link_due: Instant,
-    fits_link: bool,
-    stream: Option<StreamId>,
-    /// Whether its stream has carried an earlier message.
-    is_reused: bool,
-    /// Whether it is on a kept stream although it is small enough for the link.
-    is_on_shortcut: bool,
-    attempts: u32,
-    was_sent: bool,
-    /// When a request times out.
-    deadline: Instant,
-    /// When a request fails, unless its restarted receiver confirms that it has it.
-    confirmation_due: Instant,
 }
 
 impl Direct {
@@ -180,19 +150,14 @@ impl Direct {
             addr: profile.addr,
             kind,
             payload: payload.into(),
-            due: cx.now,
-            link_due: Instant::FAR_FUTURE,
+            stage: Stage::Unsent,
             fits_link,
-            stream: None,
-            is_reused: false,
-            is_on_shortcut: false,
+            link_due: Instant::FAR_FUTURE,
             attempts: 0,
-            was_sent: false,
             deadline: match kind {
                 DirectKind::Request { timeout } => cx.now + timeout,
                 _ => Instant::FAR_FUTURE,
             },
-            confirmation_due: Instant::FAR_FUTURE,
         };
         let own = cx.name.clone();
         cx.timers.set_earlier(Timer::Direct, outgoing.deadline);
@@ -227,7 +192,7 @@ impl Direct {
                 continue;
             }
             outgoing.link_due = Instant::FAR_FUTURE;
-            if outgoing.is_on_shortcut {
+            if outgoing.is_on_shortcut() {
                 self.released
                     .extend(outgoing.release(id, Duration::ZERO, cx));
                 outgoing.begin_on_link(cx);
@@ -253,8 +218,8 @@ impl Direct {
     ) -> Option<StreamMessage<'a>> {
         let outgoing = self.in_flight.get_mut(&id)?;
         // A receipt has released the stream while it connected.
-        outgoing.stream?;
-        if !outgoing.is_on_shortcut {
+        outgoing.stream()?;
+        if !outgoing.is_on_shortcut() {
             outgoing.link_due = Instant::FAR_FUTURE;
         }
         let message = message::Direct::new(id, &outgoing.to, own, &outgoing.payload);
@@ -270,12 +235,14 @@ impl Direct {
         let Some(outgoing) = self.in_flight.get_mut(&id) else {
             return false;
         };
-        if !outgoing.fits_link || outgoing.stream.is_none() || outgoing.attempts >= MAX_ATTEMPTS {
+        if !outgoing.fits_link || outgoing.stream().is_none() || outgoing.attempts >= MAX_ATTEMPTS {
             return false;
         }
-        outgoing.stream = None;
+        if !outgoing.is_on_shortcut() {
+            let due = cx.now + fallback_delay(cx) * 2;
+            outgoing.stage = Stage::Retrying { due };
+        }
         outgoing.link_due = cx.now;
-        outgoing.due = cx.now + fallback_delay(cx) * 2;
         cx.timers.set_earlier(Timer::Direct, cx.now);
         true
     }
@@ -285,43 +252,47 @@ impl Direct {
         let Some(outgoing) = self.in_flight.get_mut(&id) else {
             return;
         };
-        match result {
-            // The end of a stream that a receipt has made obsolete.
-            Err(_) if outgoing.was_sent && outgoing.stream.is_none() => {}
-            Ok(()) if matches!(outgoing.kind, DirectKind::Request { .. }) => {
-                outgoing.due = Instant::FAR_FUTURE;
-                outgoing.link_due = Instant::FAR_FUTURE;
-                outgoing.confirmation_due = Instant::FAR_FUTURE;
-                outgoing.payload = Arc::default();
+        match (result, outgoing.stage) {
+            // The end of a stream that the message has left.
+            (
+                Err(_),
+                Stage::OnLink { .. } | Stage::Retrying { .. } | Stage::AwaitingReply { .. },
+            ) => {}
+            (Ok(()), _) if matches!(outgoing.kind, DirectKind::Request { .. }) => {
                 self.released
                     .extend(outgoing.release(id, ack_grace(cx), cx));
+                outgoing.stage = Stage::AwaitingReply {
+                    confirmation_due: Instant::FAR_FUTURE,
+                };
+                outgoing.link_due = Instant::FAR_FUTURE;
+                outgoing.payload = Arc::default();
             }
-            Err(_) if outgoing.is_on_shortcut => {
+            (Err(_), Stage::OnShortcut { .. }) => {
                 outgoing.link_due = cx.now;
                 cx.timers.set_earlier(Timer::Direct, cx.now);
             }
             // A kept stream may have been closed, or have lost its path, while it was idle.
-            Err(StreamFailure::Reset | StreamFailure::TimedOut | StreamFailure::Other)
-                if outgoing.is_reused =>
-            {
-                outgoing.due = cx.now;
-                outgoing.stream = None;
+            (
+                Err(StreamFailure::Reset | StreamFailure::TimedOut | StreamFailure::Other),
+                Stage::OnStream {
+                    is_reused: true, ..
+                },
+            ) => {
+                outgoing.stage = Stage::Retrying { due: cx.now };
                 outgoing.plan_fallback_to_link(cx);
                 self.needs_stream = true;
             }
-            Err(StreamFailure::Reset) if outgoing.attempts < MAX_ATTEMPTS => {
+            (Err(StreamFailure::Reset), _) if outgoing.attempts < MAX_ATTEMPTS => {
                 // The next stream is not opened immediately, which reduces the load on the peer.
-                let backoff = cx.params.probe_timeout / 16 * (1 << outgoing.attempts);
-                outgoing.due = cx.now + backoff;
-                outgoing.stream = None;
-                cx.timers.set_earlier(Timer::Direct, outgoing.due);
+                let due = cx.now + cx.params.probe_timeout / 16 * (1 << outgoing.attempts);
+                outgoing.stage = Stage::Retrying { due };
+                cx.timers.set_earlier(Timer::Direct, due);
             }
-            Err(why @ StreamFailure::TimedOut) => {
+            (Err(why @ StreamFailure::TimedOut), _) => {
                 // Otherwise each waiting message would time out separately, one after another.
-                let to = outgoing.to.clone();
-                let now = cx.now;
-                outgoing.due = now;
-                self.fail_if(Some(&to), |it| it.due <= now, why, cx);
+                let (to, command, now) = (outgoing.to.clone(), outgoing.command, cx.now);
+                let is_affected = |it: &Outgoing| it.command == command || it.needs_stream(now);
+                self.fail_if(Some(&to), is_affected, why, cx);
             }
             _ => self.end(id, result.map(|()| Arc::default()), cx),
         }
@@ -331,14 +302,11 @@ impl Direct {
     pub(crate) fn on_timer(&mut self, transport: &mut Transport, cx: &mut Cx) {
         let now = cx.now;
         self.fail_if(None, |it| it.deadline <= now, StreamFailure::TimedOut, cx);
-        let is_unconfirmed = |it: &Outgoing| it.confirmation_due <= now;
+        let is_unconfirmed = |it: &Outgoing| it.is_unconfirmed(now);
         self.fail_if(None, is_unconfirmed, StreamFailure::MemberGone, cx);
         self.needs_stream = true;
         self.open_streams(transport, cx);
-        let times = self
-            .in_flight
-            .values()
-            .flat_map(|it| [it.due, it.link_due, it.deadline, it.confirmation_due]);
+        let times = self.in_flight.values().flat_map(Outgoing::deadlines);
         let released = self.released.iter().map(|it| it.deadline);
         let next = times.chain(released).filter(|at| *at > now).min();
         cx.timers.set_first(Timer::Direct, next);
@@ -359,13 +327,17 @@ impl Direct {
             return;
         }
         let mut open = SortedMap::<u64, usize>::new();
-        let streamed = self.in_flight.iter().filter(|(_, it)| it.stream.is_some());
+        let streamed = self
+            .in_flight
+            .iter()
+            .filter(|(_, it)| it.stream().is_some());
         let ending = self.released.iter().map(|it| &it.message);
         for id in streamed.map(|(id, _)| id).chain(ending) {
             *open.entry(id >> 32).or_default() += 1;
         }
         let now = cx.now;
-        for (&id, outgoing) in self.in_flight.iter_mut().filter(|(_, it)| it.due <= now) {
+        let messages = self.in_flight.iter_mut();
+        for (&id, outgoing) in messages.filter(|(_, it)| it.needs_stream(now)) {
             let open = open.entry(id >> 32).or_default();
             if *open < STREAMS_PER_PEER {
                 *open += 1;
@@ -402,7 +374,7 @@ impl Direct {
     }
 
     fn end(&mut self, id: u64, result: Result<Arc<[u8]>, StreamFailure>, cx: &mut Cx) {
-        if let Some(mut outgoing) = self.in_flight.remove(&id) {
+        if let Some(outgoing) = self.in_flight.remove(&id) {
             cx.counters.failed_messages += u64::from(result.is_err());
             let grace = match result {
                 Ok(_) => ack_grace(cx),
@@ -415,52 +387,6 @@ impl Direct {
             cx.done(outgoing.command, outcome);
             self.released.extend(outgoing.release(id, grace, cx));
         }
-    }
-}
-
-impl Outgoing {
-    /// Returns the kind for a copy that is sent now: a request's timeout is what remains of it.
-    fn kind_at(&self, now: Instant) -> DirectKind {
-        match self.kind {
-            DirectKind::Request { .. } if self.deadline != Instant::FAR_FUTURE => {
-                let timeout = self.deadline.since(now);
-                DirectKind::Request { timeout }
-            }
-            kind => kind,
-        }
-    }
-
-    fn plan_fallback_to_link(&mut self, cx: &mut Cx) {
-        if self.fits_link {
-            self.link_due = cx.now + fallback_delay(cx);
-            cx.timers.set_earlier(Timer::Direct, self.link_due);
-        }
-    }
-
-    /// Starts the message on a stream. Only its first attempt takes one that was kept.
-    fn open_stream(&mut self, id: u64, transport: &mut Transport, cx: &mut Cx) {
-        let role = Role::Direct(id);
-        let is_first = self.attempts == 0 && !self.is_reused;
-        let kept = is_first.then(|| transport.reuse(role.clone(), self.addr, cx));
-        let kept = kept.flatten();
-        self.is_reused = kept.is_some();
-        self.attempts += u32::from(kept.is_none());
-        self.stream = kept.or_else(|| Some(transport.streams.dial(role, self.addr, cx)));
-        self.due = Instant::FAR_FUTURE;
-        cx.counters.messages_resent += u64::from(self.was_sent);
-        self.was_sent = true;
-    }
-
-    /// Gives up the message's stream, which then has `grace` to end by itself.
-    fn release(&mut self, message: u64, grace: Duration, cx: &mut Cx) -> Option<Released> {
-        let stream = self.stream.take()?;
-        let deadline = cx.now + grace;
-        cx.timers.set_earlier(Timer::Direct, deadline);
-        Some(Released {
-            stream,
-            message,
-            deadline,
-        })
     }
 }
 

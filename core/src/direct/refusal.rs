@@ -3,6 +3,7 @@
 //! Refusals and inquiries are sent on the peer's link and then forgotten, so an overloaded node keeps no state for
 //! them.
 
+use super::outgoing::Stage;
 use super::{Direct, fallback_delay};
 use crate::action::StreamFailure;
 use crate::broadcast::Broadcast;
@@ -12,7 +13,6 @@ use crate::context::{Cx, Phase};
 use crate::event::MessageIntake;
 use crate::member::Profile;
 use crate::membership::Members;
-use crate::time::Instant;
 use crate::wire::message::{DirectKind, Payload, RawName, Refusal};
 
 impl Direct {
@@ -81,13 +81,11 @@ impl Direct {
         let calls = self.in_flight.range_mut(ids);
         for (&id, outgoing) in calls.filter(|(_, it)| it.to == member.name) {
             outgoing.addr = member.addr;
-            let awaits_reply = outgoing.stream.is_none() && outgoing.due == Instant::FAR_FUTURE;
-            if !awaits_reply {
+            let Stage::AwaitingReply { confirmation_due } = &mut outgoing.stage else {
                 continue;
-            }
-            outgoing.confirmation_due = cx.now + fallback_delay(cx);
-            cx.timers
-                .set_earlier(Timer::Direct, outgoing.confirmation_due);
+            };
+            *confirmation_due = cx.now + fallback_delay(cx);
+            cx.timers.set_earlier(Timer::Direct, *confirmation_due);
             if member.tree {
                 let from = (&own).into();
                 let peer = Peer::member(member, cx);

@@ -6,10 +6,10 @@
 
 use core::time::Duration;
 
-use super::{Direct, Outgoing, fallback_delay};
+use super::Direct;
+use super::outgoing::{Outgoing, Stage};
 use crate::context::Cx;
 use crate::context::timers::Timer;
-use crate::time::Instant;
 use crate::transport::Transport;
 use crate::transport::kept::may_keep;
 use crate::transport::streams::Role;
@@ -32,30 +32,17 @@ impl Direct {
         if outgoing.payload.len() < MIN_BYTES || !may_keep(cx) {
             return false;
         }
-        outgoing.stream = transport.reuse(Role::Direct(id), outgoing.addr, cx);
-        if outgoing.stream.is_none() {
+        let Some(stream) = transport.reuse(Role::Direct(id), outgoing.addr, cx) else {
             self.missed_shortcuts = (self.missed_shortcuts + 1) % MESSAGES_PER_DIAL;
             if self.missed_shortcuts == 0 {
                 transport.streams.redial(Role::Spare, outgoing.addr, cx);
             }
             return false;
-        }
-        outgoing.is_on_shortcut = true;
-        outgoing.was_sent = true;
-        outgoing.due = Instant::FAR_FUTURE;
+        };
+        outgoing.stage = Stage::OnShortcut { stream };
         outgoing.link_due = cx.now + shortcut_timeout(cx);
         cx.timers.set_earlier(Timer::Direct, outgoing.link_due);
         true
-    }
-}
-
-impl Outgoing {
-    /// Makes the message one that has just been sent on its link.
-    pub(super) fn begin_on_link(&mut self, cx: &mut Cx) {
-        self.is_on_shortcut = false;
-        self.was_sent = true;
-        self.due = cx.now + fallback_delay(cx);
-        cx.timers.set_earlier(Timer::Direct, self.due);
     }
 }
 
