@@ -68,6 +68,9 @@ pub(crate) fn relayed_response_len(response: &QueryResponse<'_>, relay: &Relay<'
     serf_message_len(&SerfMessage::Relay(*relay)) + response_len(response)
 }
 
+/// Bytes up to which a packet is small: it fits any ordinary path, and fills no queue.
+pub(crate) const SMALL_PACKET: usize = 400;
+
 /// The checksum and type byte of a memberlist packet. Any message is smaller in the native format.
 const PACKET: usize = 5 + 1;
 
@@ -107,6 +110,9 @@ fn query_len(query: &Query<'_>) -> usize {
 fn response_len(response: &QueryResponse<'_>) -> usize {
     serf_message_len(&SerfMessage::QueryResponse(*response))
 }
+
+/// Bytes of bookkeeping that a buffered fragment or change counts for, so that empty ones are bounded too.
+pub(crate) const BUFFERED_OVERHEAD: usize = 96;
 
 /// The maximum number of commands of one kind in flight.
 pub(crate) const MAX_COMMANDS: usize = 256;

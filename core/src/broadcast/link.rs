@@ -9,13 +9,14 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use super::acks::MAX_DELAYED_ACKS;
+use super::acks::{FILL_DELAY, MAX_DELAYED_ACKS};
 use super::congestion::{Flight, RoundTrip, Window, queueing_limit};
 use super::item::Item;
 use super::ring::Sector;
 use crate::context::Cx;
 use crate::context::delay::Place;
 use crate::context::peer::Peer;
+use crate::limits::SMALL_PACKET;
 use crate::time::Instant;
 use crate::wire::message::{Class, Payload, Topic};
 
@@ -31,9 +32,6 @@ const SILENT_TIMEOUTS: u8 = 2;
 /// Consecutive timeouts after which exponential backoff starts.
 const BACKOFF_TIMEOUTS: u8 = 3;
 
-/// Bytes of items that fit any ordinary path, so that their loss says nothing about its MTU.
-const SMALL_PACKET: usize = 400;
-
 /// Transmissions after which an item is dropped.
 const MAX_ATTEMPTS: u8 = 8;
 
@@ -42,9 +40,6 @@ const MAX_BYPASS_ATTEMPTS: u8 = 4;
 
 /// Probe intervals after which an item is dropped.
 pub(super) const LIFETIME_PROBES: u32 = 5;
-
-/// How long a partial packet waits for an outstanding ack on a fast link.
-const FILL_DELAY: Duration = Duration::from_millis(2);
 
 /// How long an item waits before it goes to a legacy peer. The peer gossips it on, and that copy
 /// should not overtake the tree.

@@ -6,12 +6,10 @@
 //! - `routes`: the peers that have a detour, and their return to the direct path
 //! - `guess`: the detour that a peer probably needs, judging by its address
 //! - `search`: finding a path when a peer does not answer
-//! - `backoff`: holding searches back after some have found nothing
 //! - `load`: what a path carries, and the tokens of challenges
 //! - `send`: putting datagrams and path messages on a route
 //! - `receive`: answering challenges, and relaying for peers
 
-mod backoff;
 mod guess;
 mod load;
 mod receive;
@@ -25,11 +23,12 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use self::backoff::Backoff;
 pub(crate) use self::receive::Received;
 use self::routes::Routes;
 use self::search::Search;
 use crate::context::Cx;
+use crate::context::backoff::Backoff;
+use crate::context::bucket::TokenBucket;
 use crate::member::release::{self, Release};
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
@@ -83,11 +82,13 @@ pub(crate) struct Paths {
     #[saved(skip)]
     pub(crate) arrival: Arrival,
     searches: SortedMap<SocketAddr, Search>,
+    /// Holds searches back after some have found nothing, as they do behind a clean split.
     backoff: Backoff,
+    last_fruitless_search: Option<Instant>,
     /// The members to try first as relays, the most promising at the front.
     relays: Vec<Slot>,
-    /// When the traffic that this node has relayed would have ended at the permitted rate.
-    relaying_until: Instant,
+    /// Limits the traffic that this node relays.
+    relaying: TokenBucket,
 }
 
 impl Paths {

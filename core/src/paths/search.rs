@@ -13,7 +13,7 @@ use serf_derive::Saved;
 use super::load::Load;
 use super::{Paths, Route, may_support_paths};
 use crate::context::Cx;
-use crate::context::delay::Place;
+use crate::context::delay::{PEER_MEMORY_PROBES, Place};
 use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
@@ -44,9 +44,6 @@ const RELAYS_PER_ROUND: usize = 3;
 
 /// The slots that a round examines for random relays. Most members may be suspects.
 const MAX_DRAWS: usize = 64;
-
-/// The relays that are remembered.
-const KNOWN_RELAYS: usize = 4;
 
 /// The datagrams that a search keeps, to send them again on the path that it finds.
 const MAX_HELD: usize = 4;
@@ -224,7 +221,7 @@ impl Paths {
             if search.due <= cx.now {
                 if search.round == search.rounds {
                     self.routes.remove(addr);
-                    self.backoff.on_fruitless(cx);
+                    self.on_fruitless_search(cx);
                     return false;
                 }
                 self.run_round(addr, search, members, cx);
@@ -233,6 +230,17 @@ impl Paths {
             true
         });
         self.searches = searches;
+    }
+
+    /// Backs off after a search that found nothing. The first is free, because members do crash.
+    fn on_fruitless_search(&mut self, cx: &Cx) {
+        let memory = cx.params.probe_interval * PEER_MEMORY_PROBES;
+        let earlier = self.last_fruitless_search.replace(cx.now);
+        if earlier.is_some_and(|at| cx.now.since(at) <= memory) {
+            self.backoff.on_failure(Duration::MAX, cx);
+        } else {
+            self.backoff.forget_failures();
+        }
     }
 
     fn run_round(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
@@ -357,11 +365,11 @@ impl Paths {
         self.searches = searches;
     }
 
-    /// Makes a member the first relay that later searches try.
+    /// Makes a member the first relay that later searches try. As many are remembered as one round tries.
     pub(crate) fn prefer_relay(&mut self, relay: Slot) {
         self.backoff.end();
         self.relays.retain(|known| *known != relay);
-        self.relays.truncate(KNOWN_RELAYS - 1);
+        self.relays.truncate(RELAYS_PER_ROUND - 1);
         self.relays.insert(0, relay);
     }
 

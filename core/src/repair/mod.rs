@@ -31,16 +31,15 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET};
+use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET, SILENCE_PROBES};
 pub(crate) use self::steps::RepairHandler;
 use crate::context::Cx;
+use crate::context::backoff::Backoff;
+use crate::context::bucket::TokenBucket;
 use crate::member::Profile;
 use crate::membership::Members;
 use crate::time::Instant;
 use crate::wire::message::{Checksums, Topic};
-
-/// Probe intervals after a piece of a backlog in which the next is expected.
-const BACKLOG_PROBES: u32 = 3;
 
 /// The budget up to which a fetch goes on without progress. Entries that this node cannot apply may come first.
 const FRUITLESS_BUDGET: u32 = 32 << 10;
@@ -48,7 +47,6 @@ const FRUITLESS_BUDGET: u32 = 32 << 10;
 /// The backoff for each byte of a repair that changed nothing. It holds the cost of a difference
 /// that cannot be repaired, or that is only in flight, to 1 kB/s.
 const BACKOFF_PER_BYTE: Duration = Duration::from_millis(1);
-const MAX_BACKOFF_PROBES: u8 = 5;
 
 /// After this many fruitless repairs of one difference, such as a member for which there is no room,
 /// it is left alone for a push/pull interval. A fault of the network looks the same, so the pause
@@ -70,13 +68,11 @@ const BACKLOG_PATIENCE_PROBES: u32 = 45;
 
 #[derive(Debug, Clone, Copy, Default, Saved)]
 struct Schedule {
-    /// The end of the backoff.
-    paused_until: Instant,
+    /// Grows with the fruitless repairs since the last progress or matching checksum. The first ones back off
+    /// briefly, because the peer may simply have been behind.
+    backoff: Backoff,
     /// When a piece of a backlog last arrived.
     backlog_at: Option<Instant>,
-    /// Fruitless repairs since the last progress or matching checksum. The first ones back off briefly,
-    /// because the peer may simply have been behind.
-    streak: u8,
     /// Fruitless repairs of the current difference.
     fruitless: u8,
     /// The checksums of the last difference: this node's, the peer's, and that of the members.
@@ -92,17 +88,15 @@ impl Schedule {
     }
 
     fn on_progress(&mut self) {
-        self.streak = 0;
+        self.backoff.forget_failures();
         self.fruitless = 0;
         self.stuck_until = Instant::ZERO;
     }
 
     /// Backs off after a delta of `bytes` that changed nothing. `spent` is what led to it.
     fn on_no_progress(&mut self, spent: u32, bytes: usize, cx: &Cx) {
-        let backoff = BACKOFF_PER_BYTE * spent.saturating_add(bytes as u32);
-        self.streak = MAX_BACKOFF_PROBES.min(self.streak + 1);
-        let longest = cx.params.probe_interval * self.streak.into();
-        self.paused_until = cx.now + backoff.min(longest);
+        let cost = BACKOFF_PER_BYTE * spent.saturating_add(bytes as u32);
+        self.backoff.on_failure(cost, cx);
         let [own, theirs, _] = self.difference;
         // After an empty delta this node may be ahead, and its peers need its checksum to find out.
         let is_behind = own != theirs && bytes > 0;
@@ -131,8 +125,8 @@ pub(crate) struct Repair {
     pub(crate) received: Option<Checksums>,
     agreed_until: Instant,
     topics: [Schedule; Topic::COMPARED.len()],
-    serving_until: Instant,
-
+    /// Limits the work for peers.
+    serving: TokenBucket,
     fetches: Fetches,
 }
 
@@ -142,8 +136,8 @@ impl Repair {
     pub(crate) fn advertise(&self, mut own: Checksums, cx: &Cx) -> Checksums {
         for (checksum, schedule) in own.topics.iter_mut().zip(&self.topics) {
             let stuck = cx.now < schedule.stuck_until && *checksum == schedule.difference[0];
-            let is_receiving = schedule.has_received_backlog(BACKLOG_PROBES, cx);
-            if stuck || is_receiving || cx.now < schedule.paused_until {
+            let is_receiving = schedule.has_received_backlog(SILENCE_PROBES, cx);
+            if stuck || is_receiving || schedule.backoff.is_active(cx) {
                 *checksum = 0;
             }
         }
@@ -176,7 +170,7 @@ impl Repair {
                 schedule.stuck_until = Instant::ZERO;
             }
             if own == theirs {
-                schedule.streak = 0;
+                schedule.backoff.forget_failures();
             }
             (own != theirs && schedule.stuck_until <= cx.now).then_some(topic)
         });
@@ -200,7 +194,7 @@ impl Repair {
 
     /// Returns true if a backlog of this topic is arriving.
     pub(crate) fn is_receiving_backlog(&self, topic: Topic, cx: &Cx) -> bool {
-        self.topics[topic as usize].has_received_backlog(BACKLOG_PROBES, cx)
+        self.topics[topic as usize].has_received_backlog(SILENCE_PROBES, cx)
     }
 
     /// Returns true if gaps may be given up. Their events may otherwise be further back in a backlog.
@@ -252,7 +246,7 @@ impl Repair {
             return true;
         }
         let in_flight = self.fetches.in_flight(topic, cx);
-        let is_paused = cx.now < self.topics[topic as usize].paused_until;
+        let is_paused = self.topics[topic as usize].backoff.is_active(cx);
         if in_flight == 0 && !is_paused && !self.is_receiving_backlog(topic, cx) {
             return true;
         }
@@ -320,7 +314,7 @@ impl Repair {
         } else if let Some(fetch) = ended
             && !delta.is_progress
             && !is_overtaken
-            && !schedule.has_received_backlog(BACKLOG_PROBES, cx)
+            && !schedule.has_received_backlog(SILENCE_PROBES, cx)
         {
             schedule.on_no_progress(fetch.spent, delta.bytes, cx);
         }
@@ -329,18 +323,18 @@ impl Repair {
 
     /// Takes a token for a message that makes this node scan its data. False if there is none.
     pub(crate) fn may_serve(&mut self, cx: &mut Cx) -> bool {
-        if self.serving_until > cx.now + SERVING_BURST {
+        if !self.serving.allows(SERVING_BURST, cx.now) {
             cx.counters.refused_repairs += 1;
             return false;
         }
-        self.serving_until = self.serving_until.max(cx.now) + COST_PER_MESSAGE;
+        self.serving.charge(COST_PER_MESSAGE, cx.now);
         true
     }
 
     /// Accounts for a repair message that this node sends.
     pub(crate) fn on_sent(&mut self, bytes: usize, cx: &mut Cx) {
         cx.counters.repair_bytes_sent += bytes as u64;
-        self.serving_until = self.serving_until.max(cx.now) + COST_PER_BYTE * bytes as u32;
+        self.serving.charge(COST_PER_BYTE * bytes as u32, cx.now);
     }
 }
 
@@ -358,10 +352,13 @@ mod tests {
     fn backoff(repair: &mut Repair, cx: &Cx) -> u32 {
         let schedule = &mut repair.topics[Topic::Members as usize];
         schedule.on_no_progress(20_000, 0, cx);
-        let pause = schedule.paused_until;
-        pause
-            .since(cx.now)
-            .div_duration_f32(cx.params.probe_interval) as u32
+        let mut later = cx.clone();
+        let mut intervals = 0;
+        while schedule.backoff.is_active(&later) {
+            later.now = later.now + cx.params.probe_interval;
+            intervals += 1;
+        }
+        intervals
     }
 
     #[test]
