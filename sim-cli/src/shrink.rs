@@ -32,9 +32,8 @@ pub(crate) fn shrink(args: &Args) -> Result<Verdict, BadInput> {
     let path = path.unwrap_or_else(|| format!("shrunk-{}.toml", args.seed));
     check_writable(&path)?;
     interrupt::watch();
-    let (failing, first) = model
-        .run_to_failure(&mut |part| part.run_watched(args.seed, &mut |_| !interrupt::requested()));
-    if first.stopped {
+    let (failing, first) = model.run_to_failure(args.seed, &mut || !interrupt::requested());
+    if interrupt::requested() {
         return Ok(Verdict::Passed);
     }
     let Some(wrong) = &first.failure else {

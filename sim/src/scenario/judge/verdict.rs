@@ -1,5 +1,6 @@
 //! The verdict on a run. Each expectation has its own, and the earliest violation is the failure of the run.
 
+use serf_core::Instant;
 use serf_core::sorted::SharedSort as _;
 
 use super::evidence::Evidence;
@@ -30,6 +31,13 @@ pub(in crate::scenario) struct Ending {
 }
 
 impl Model {
+    /// Returns when a run that is still going on first violated an expectation.
+    pub(in crate::scenario) fn violated_at(&self, world: &World) -> Option<Instant> {
+        let all = self.evidence(world, &mut Report::default());
+        let violations = all.into_iter().filter_map(|one| one.account.violation);
+        violations.map(|violation| violation.at).min()
+    }
+
     /// Judges a run, and sets the failure and the verdicts in its report.
     pub(in crate::scenario) fn conclude(&self, world: &World, report: &mut Report, ending: Ending) {
         let symptom = world.symptom();
@@ -99,12 +107,17 @@ impl Report {
     }
 }
 
-#[cfg(feature = "internal")]
 impl Wrong {
     /// Returns `true` if the run has violated nothing, but left an expectation undecided.
+    #[cfg(feature = "internal")]
     #[must_use]
     pub fn is_undecided(&self) -> bool {
-        self.expected.starts_with(OPEN) || self.expected.starts_with(UNTESTED)
+        self.expected.starts_with(OPEN) || self.is_untested()
+    }
+
+    /// Returns `true` if the run has violated nothing, but gave an expectation nothing to judge.
+    pub(in crate::scenario) fn is_untested(&self) -> bool {
+        self.expected.starts_with(UNTESTED)
     }
 }
 

@@ -29,7 +29,7 @@ const OCCURRENCES_PER_REPORT: u64 = 10_000;
 pub(super) struct Run<'a> {
     pub(super) world: &'a mut World,
     pub(super) report: &'a mut Report,
-    pub(super) watch: &'a mut dyn FnMut(Progress) -> bool,
+    pub(super) watch: &'a mut dyn FnMut(&World, Progress) -> bool,
     /// When all nodes had joined.
     pub(super) start: Option<Instant>,
     pub(super) total: Duration,
@@ -68,7 +68,7 @@ impl Run<'_> {
 
     fn report_progress(&mut self) {
         let progress = self.progress();
-        self.report.stopped = self.report.stopped || !(self.watch)(progress);
+        self.report.stopped = self.report.stopped || !(self.watch)(self.world, progress);
     }
 
     /// Returns the world, and a function that decides whether a step goes on. It asks `watch` only if the
@@ -81,7 +81,7 @@ impl Run<'_> {
         let goes_on = move |world: &World| {
             if world.occurrences() - asked_at >= OCCURRENCES_PER_REPORT {
                 asked_at = world.occurrences();
-                *stopped |= !watch(progress);
+                *stopped |= !watch(world, progress);
             }
             !*stopped
         };

@@ -73,6 +73,16 @@ impl Model {
         world: Result<World, Failure>,
         watch: &mut dyn FnMut(Progress) -> bool,
     ) -> (Report, World) {
+        self.run_inspected(seed, world, &mut |_, progress| watch(progress))
+    }
+
+    /// Like [`Model::run_world`], but `watch` also sees the world.
+    pub(in crate::scenario) fn run_inspected(
+        &self,
+        seed: u64,
+        world: Result<World, Failure>,
+        watch: &mut dyn FnMut(&World, Progress) -> bool,
+    ) -> (Report, World) {
         let mut report = Report {
             about: self.about.clone(),
             seed,

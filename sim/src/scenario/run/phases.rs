@@ -35,7 +35,7 @@ impl Model {
         report: &mut Report,
         joining: &mut Usage,
         ending: &mut Ending,
-        watch: &mut dyn FnMut(Progress) -> bool,
+        watch: &mut dyn FnMut(&World, Progress) -> bool,
     ) -> Result<(), Failure> {
         let total = self.lasts.0.max(self.calm_from());
         let mut run = Run {

@@ -12,8 +12,11 @@ const AFTER: Duration = Duration::from_secs(31);
 /// The times before a failure that are tried in place of the whole past.
 const BEFORE: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(600)];
 
-/// The shortest beginning of a long scenario that is run on its own.
-const FIRST_PART: Duration = Duration::from_secs(15 * 60);
+/// When a long run is first examined for a violation.
+const FIRST_LOOK: Duration = Duration::from_secs(15 * 60);
+
+/// The run grows by this fraction of itself until the next look, because a look may read all of its past.
+const LOOK_DIVISOR: u32 = 32;
 
 /// Returns when a run failed, on the scenario's clock and rounded up to a second.
 pub(in crate::scenario) fn failed_after(report: &Report) -> Duration {
@@ -23,30 +26,27 @@ pub(in crate::scenario) fn failed_after(report: &Report) -> Duration {
 }
 
 impl Model {
-    /// Runs a seed until it fails. Some failures let a run go on to its end, so this first runs ever longer
-    /// beginnings of a long scenario. Returns the scenario that ran last, and its report.
-    pub fn run_to_failure(&self, run: &mut dyn FnMut(&Self) -> Report) -> (Self, Report) {
-        let ends = std::iter::successors(Some(FIRST_PART), |end| Some(*end * 2));
-        for end in ends.take_while(|end| *end * 4 <= self.lasts.0) {
-            let mut part = self.cut_after(end);
-            // Without the later faults, the deadline for convergence and the heal step would come too early.
-            if part.converging_from() != self.converging_from() {
-                if self.expect.recovers {
-                    continue;
-                }
-                part.expect.converged_within = None;
+    /// Runs a seed until it fails, or `goes_on` returns `false`. Returns the scenario to shrink, and the report.
+    ///
+    /// A violated expectation lets a run go on to its end, so this stops a long run soon after one.
+    pub fn run_to_failure(&self, seed: u64, goes_on: &mut dyn FnMut() -> bool) -> (Self, Report) {
+        let mut next_look = FIRST_LOOK;
+        let mut has_failed = false;
+        let world = self.world(seed, Vec::new());
+        let (report, _) = self.run_inspected(seed, world, &mut |world, progress| {
+            if progress.passed >= next_look {
+                next_look = progress.passed + progress.passed / LOOK_DIVISOR;
+                let violated = self.violated_at(world);
+                has_failed = violated.is_some_and(|at| at + AFTER <= world.now());
             }
-            // A fault that ends by itself, such as a rolling restart, can make the part as dear as the whole.
-            if part.calm_from() > 2 * end || part.validate().is_err() {
-                continue;
-            }
-            let report = run(&part);
-            let has_failed = report.failure.is_some() && failed_after(&report) <= end;
-            if has_failed || report.stopped {
-                return (part, report);
-            }
+            !has_failed && goes_on()
+        });
+        let mut model = self.clone();
+        // Without the later faults, the deadline for convergence would come too early.
+        if has_failed && failed_after(&report) < self.converging_from() && !self.expect.recovers {
+            model.expect.converged_within = None;
         }
-        (self.clone(), run(self))
+        (model, report)
     }
 
     /// Returns valid scenarios without what follows the failure, the shortest first. All but the last also

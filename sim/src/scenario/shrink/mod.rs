@@ -16,7 +16,7 @@ use std::time::Duration;
 pub(in crate::scenario) use self::cut::failed_after;
 use self::reduction::Reduction;
 use crate::scenario::format::model::Model;
-use crate::scenario::report::{ALSO_VIOLATED, Report};
+use crate::scenario::report::{ALSO_VIOLATED, Report, Wrong};
 
 /// The words that tell apart the ways in which work fails one expectation.
 const WAYS_TO_FAIL: [&str; 8] = [
@@ -92,6 +92,11 @@ impl Model {
                 if failure_kind(&report) == failure_kind(failed) {
                     seeds.swap(0, nth);
                     return Some(report);
+                }
+                // Without faults, another seed has no more to judge.
+                let is_untested = report.failure.as_ref().is_some_and(Wrong::is_untested);
+                if is_untested && candidate.faults.is_empty() {
+                    break;
                 }
             }
             None
