@@ -51,7 +51,7 @@ fn the_beginning_of_a_scenario_has_no_deadline_for_convergence_of_its_own() {
 fn a_day_runs_once_and_only_until_soon_after_its_failure() {
     let text = "lasts = '24h'
         cluster = { nodes = 3, joined = true }
-        fault = [{ at = '100m', power_off.nodes = 2 }, { at = '20h', for = '1s', pause.nodes = 1 }]
+        fault = [{ at = '100m', power_off.nodes = 2 }, { at = '20h', crash.nodes = 1 }]
         expect = { detected_within = '1s', converged_within = '500ms' }";
     let model = Trial::parse(text).unwrap().model();
     let mut seconds = 0;
