@@ -113,7 +113,7 @@ pub(super) fn faults(page: &Page<'_>) -> String {
             to,
             what,
             class,
-            ..
+            is_blamed,
         },
     ) in rows.iter().enumerate()
     {
@@ -124,13 +124,19 @@ pub(super) fn faults(page: &Page<'_>) -> String {
             true => (right.max(left + 4.0) + 8.0, "start"),
             false => (left - 8.0, "end"),
         };
-        let (at, anchor) = match at < x.from + 90.0 && anchor == "end" {
+        let is_inside = at < x.from + 90.0 && anchor == "end";
+        let (at, anchor) = match is_inside {
             true => (left + 8.0, "start"),
             false => (at, anchor),
         };
         out += &line("grid", (x.from, x.to), (top + 11.0, top + 11.0));
         out += &rect(class, (left, top + 4.0), ((right - left).max(4.0), 14.0), 2);
-        out += &text("bar", at, top + 15.0, anchor, what);
+        let ink = if is_inside && *is_blamed {
+            "bar blamed"
+        } else {
+            "bar"
+        };
+        out += &text(ink, at, top + 15.0, anchor, what);
     }
     out += &failure(page.failed_at(), x, (0.0, height - 22.0));
     out += &time_axis(x, height - 6.0, "");
