@@ -46,6 +46,35 @@ fn a_late_write_names_the_fault_of_the_network_and_no_harmless_one() {
 }
 
 #[test]
+fn a_harmless_fault_is_no_cause_although_it_changes_which_node_is_late() {
+    let dir = directory();
+    let scenario = "lasts = '40s'\ncluster = { nodes = 30, joined = true }\nexpect.detected_within = '8s'\n\
+                    fault = [{ at = '1s', for = '2s', crash.nodes = 0 }, { at = '10s', power_off.nodes = '15..' }]";
+    write(dir.path(), "s.toml", scenario);
+    let (_, _, errors) = command(dir.path(), "run s.toml");
+    assert!(errors.contains("it needs only these faults"), "{errors}");
+    assert!(
+        errors.contains("power_off =") && !errors.contains("crash ="),
+        "{errors}"
+    );
+}
+
+#[test]
+fn a_failed_check_names_its_fault_although_it_would_fail_later_without() {
+    let dir = directory();
+    // These settings detect nothing, and `recovers` ends with a crash of its own.
+    let scenario = "lasts = '80s'\ncluster = { nodes = 8, joined = true }\nexpect.recovers = true\n\
+                    config = { suspicion_mult = 600, suspicion_max_mult = 1 }\n\
+                    fault = [{ at = '5s', power_off.nodes = 3 }, { at = '7s', for = '20ms', pause.nodes = 1 }]";
+    write(dir.path(), "s.toml", scenario);
+    let (_, _, errors) = command(dir.path(), "run s.toml");
+    assert!(
+        errors.contains("power_off =") && !errors.contains("pause ="),
+        "{errors}"
+    );
+}
+
+#[test]
 fn shrinking_first_drops_what_follows_the_failure_and_the_distant_past() {
     let dir = directory();
     let at = dir.path();
@@ -84,6 +113,15 @@ fn the_report_of_a_long_run_shows_the_failing_fault_and_zooms() {
 }
 
 #[test]
+fn a_label_on_the_bar_of_a_failing_fault_has_a_colour_of_its_own() {
+    let dir = directory();
+    let at = dir.path();
+    write(at, "s.toml", &late_detection(1));
+    command(at, "run s.toml --report r.html --branches 0");
+    assert!(read(at, "r.html").contains("class=\"bar blamed\""));
+}
+
+#[test]
 fn the_report_finds_the_lost_packet_that_made_an_event_late() {
     let dir = directory();
     let at = dir.path();
@@ -105,4 +143,23 @@ fn the_report_finds_the_lost_packet_that_made_an_event_late() {
         "{}",
         &packets[..600]
     );
+}
+
+#[test]
+fn a_later_failure_of_the_same_kind_does_not_make_the_first_inevitable() {
+    let dir = directory();
+    let at = dir.path();
+    // One of the many later events is late in every branch.
+    let scenario = "lasts = '3m'\ncluster = { nodes = 2, joined = true }\n\
+                    network = { latency = '10ms', loss = 0.1 }\nexpect.delivered_to_all_within = '11ms'\n\
+                    work = [{ from = '2s', until = '2500ms', every = '5s', event.nodes = 0 },\n\
+                    { from = '1m', until = '2m', every = '500ms', event.nodes = 0 }]";
+    write(at, "s.toml", scenario);
+    let fails_early = |seed: &u64| {
+        let (_, _, errors) = command(at, &format!("run s.toml --seed {seed}"));
+        errors.contains("FAILED at 2.0")
+    };
+    let seed = (0..100).find(fails_early).unwrap();
+    command(at, &format!("run s.toml --seed {seed} --report r.html"));
+    assert!(read(at, "r.html").contains("From 2.00"));
 }

@@ -75,7 +75,8 @@ impl Inevitability {
 }
 
 impl Model {
-    /// Returns `true` if a branch of a failed run fails in the same way, or `None` once `goes_on` returns `false`.
+    /// Returns `true` if a branch of a failed run fails in the same way and not much later, or `None` once
+    /// `goes_on` returns `false`.
     pub fn branch_fails(
         &self,
         failed: &Report,
@@ -85,8 +86,8 @@ impl Model {
         let mut world = self.world(failed.seed, Vec::new()).ok()?;
         let other_seed = (!failed.seed).wrapping_add(branch.nth.wrapping_mul(2));
         world.branch(Instant::ZERO + branch.at, other_seed);
-        let (report, _) = self.run_world(failed.seed, Ok(world), &mut |_| goes_on());
-        (!report.stopped).then(|| failure_kind(&report) == failure_kind(failed))
+        let report = self.rerun(failed, Ok(world), goes_on)?;
+        Some(failure_kind(&report) == failure_kind(failed))
     }
 
     /// Repeats a run, and returns the packets that were sent between two times since the world began.

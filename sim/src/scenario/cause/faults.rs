@@ -55,7 +55,6 @@ impl Model {
         let share = ((failed.began_at + at.as_secs_f64()) / failed.simulated).min(1.0);
         let cost = (failed.occurrences as f64 * share) as u64;
         let mut runs = (MAX_OCCURRENCES / cost.max(1)).min(MAX_RUNS as u64);
-        let subject = self.named_nodes(failed).first().copied();
         let mut fails_with = |faults: &[usize]| {
             let mut model = self.ending_after(at);
             model.faults = Vec::from_iter(faults.iter().map(|&nth| self.faults[nth].clone()));
@@ -63,10 +62,11 @@ impl Model {
                 return Some(false);
             }
             runs = runs.checked_sub(1)?;
-            let report = model.run_watched(failed.seed, &mut |_| goes_on());
-            let is_alike = failure_kind(&report) == failure_kind(failed)
-                && subject.is_none_or(|node| self.named_nodes(&report).contains(&node));
-            (!report.stopped).then_some(is_alike)
+            let report = model.rerun(failed, model.world(failed.seed, Vec::new()), goes_on)?;
+            Some(
+                failure_kind(&report) == failure_kind(failed)
+                    && self.has_like_subject(failed, &report),
+            )
         };
 
         let mut needed = self.begun_faults(failed);
@@ -94,6 +94,22 @@ impl Model {
                 return Some(needed);
             }
         }
+    }
+
+    /// Returns `true` if another failure names the node that a failure is about, or is about one with the same
+    /// faults. Which of many crashed nodes is noticed last changes with any harmless fault.
+    fn has_like_subject(&self, failed: &Report, other: &Report) -> bool {
+        let Some(subject) = self.named_nodes(failed).first().copied() else {
+            return true;
+        };
+        let named = self.named_nodes(other);
+        let has_same_faults = |node: &usize| {
+            self.begun_faults(failed).into_iter().all(|nth| {
+                let touched = self.faults[nth].touched(self.cluster.nodes, failed.seed);
+                touched.contains(node) == touched.contains(&subject)
+            })
+        };
+        named.contains(&subject) || named.first().is_some_and(has_same_faults)
     }
 
     fn begun_faults(&self, failed: &Report) -> Vec<usize> {

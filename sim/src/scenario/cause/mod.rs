@@ -2,11 +2,13 @@
 //!
 //! - `faults`: the faults that may have caused it, and those that it needs
 //! - `branch`: the moment from which it was inevitable
+//! - `rerun`: the further runs of those two
 //! - `rate`: how often it recurs with other seeds
 
 mod branch;
 mod faults;
 mod rate;
+mod rerun;
 
 pub use branch::{Branch, Inevitability};
 pub use rate::Rate;

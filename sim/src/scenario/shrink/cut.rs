@@ -7,7 +7,7 @@ use crate::scenario::format::values::units::Span;
 use crate::scenario::report::Report;
 
 /// The time that stays after a failure. Work ends 30 seconds before its run by default, and must not end sooner.
-const AFTER: Duration = Duration::from_secs(31);
+pub(in crate::scenario) const AFTER: Duration = Duration::from_secs(31);
 
 /// The times before a failure that are tried in place of the whole past.
 const BEFORE: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(600)];

@@ -13,7 +13,7 @@ mod services;
 
 use std::time::Duration;
 
-pub(in crate::scenario) use self::cut::failed_after;
+pub(in crate::scenario) use self::cut::{AFTER, failed_after};
 use self::reduction::Reduction;
 use crate::scenario::format::model::Model;
 use crate::scenario::report::{ALSO_VIOLATED, Report, Wrong};
