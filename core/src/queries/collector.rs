@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use serf_derive::Saved;
 
+use super::MAX_OPEN;
 use crate::error::CommandError;
 use crate::member::Name;
 use crate::query::{Answer, NoAnswer, QuerySummary};
@@ -16,9 +17,6 @@ use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::wire::message::QueryResponse;
 use crate::wire::query::{QueryFlags, QueryKey};
-
-/// The maximum number of local queries in flight.
-pub(crate) const MAX_OPEN: usize = 1024;
 
 /// The result of receiving an ack or a response.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,13 +12,13 @@ use alloc::vec::Vec;
 use serf_derive::Saved;
 use zeroize::{Zeroize as _, Zeroizing};
 
-use super::{Queries, QueryHandler};
+use super::{MAX_OPEN, Queries, QueryHandler};
 use crate::action::{CommandId, Outcome};
 use crate::context::query::{QueuedQuery, ReplyTo, Response};
 use crate::error::CommandError;
 use crate::event::Event;
 use crate::keyring::report::{KeyOperation, KeyReport};
-use crate::keyring::{Key, Keyring, KeyringError};
+use crate::keyring::{Keyring, KeyringError};
 use crate::member::Name;
 use crate::query::{Answer, QueryParams};
 use crate::sorted::{SortedMap, SortedSet};
@@ -38,17 +38,8 @@ const LACKS_KEY: &str = "does not have the key in use: install it again";
 /// The maximum number of distinct keys in a report.
 const MAX_KEYS: usize = 256;
 
-/// A key takes about this many bytes in an answer.
-const BYTES_PER_KEY: usize = 25;
-
-/// Upper bounds on a request and a response. Buffers with keys are allocated once, because a
-/// reallocation would leave a copy behind.
-const MAX_REQUEST: usize = 16 + Key::MAX_LEN;
-const MAX_ANSWER: usize = MAX_MESSAGE + (Keyring::MAX_KEYS + 1) * 48;
-
-/// The maximum number of responses that wait for the keyring to be saved. Further operations get no
-/// response.
-const MAX_WAITING: usize = 1024;
+/// An upper bound on a request or a response, in bytes.
+const MAX_PAYLOAD: usize = MAX_MESSAGE + (Keyring::MAX_KEYS + 1) * 48;
 
 /// The relay factor of responses, so that one lost packet does not report a member as silent.
 const RELAYS: u8 = 3;
@@ -75,7 +66,7 @@ pub(super) struct KeyTasks {
 struct Saving {
     /// The number of keyring changes so far.
     changes: u64,
-    /// In the order of the changes.
+    /// In the order of the changes. Beyond [`MAX_OPEN`], an operation gets no response.
     waiting: Vec<Unsaved>,
 }
 
@@ -123,7 +114,7 @@ impl QueryHandler<'_> {
         let live = records.filter(|record| record.state().is_live());
         let silent: SortedSet<Name> = live.map(|record| record.profile.name.clone()).collect();
         let expected = silent.len();
-        let mut payload = Zeroizing::new(Vec::with_capacity(MAX_REQUEST));
+        let mut payload = key_buffer();
         let key = operation.key();
         write_key_request(&mut payload, &KeyRequest { key });
         let name = operation.query_name();
@@ -201,7 +192,7 @@ impl QueryHandler<'_> {
             });
         }
         if name == "list-keys" {
-            let mut answer = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
+            let mut answer = key_buffer();
             self.list_keys(&mut answer);
             return Some(answer);
         }
@@ -209,7 +200,7 @@ impl QueryHandler<'_> {
         if done.is_ok()
             && let Some(saving) = &mut self.state.key_tasks.saving
         {
-            if saving.waiting.len() < MAX_WAITING {
+            if saving.waiting.len() < MAX_OPEN {
                 saving.waiting.push(Unsaved {
                     change: saving.changes,
                     query: query.key(),
@@ -257,10 +248,9 @@ impl QueryHandler<'_> {
             let reason = "Keyring is empty (encryption not enabled)";
             return write_key_response(answer, false, reason, none, "");
         };
-        let limit = self.cx.params.query_response_size_limit;
         let keys: Vec<_> = ring.keys().iter().map(|key| key.to_base64()).collect();
         let all = keys.len();
-        for shown in (0..=all.min(limit / BYTES_PER_KEY)).rev() {
+        for shown in (0..=all).rev() {
             let message = match shown == all {
                 true => String::new(),
                 false => {
@@ -291,9 +281,14 @@ impl QueryHandler<'_> {
     }
 }
 
+/// Returns a buffer that never has to grow, because a reallocation would leave a copy of its keys behind.
+fn key_buffer() -> Zeroizing<Vec<u8>> {
+    Zeroizing::new(Vec::with_capacity(MAX_PAYLOAD))
+}
+
 /// Encodes the response to a key operation.
 fn key_answer(failure: Option<&str>) -> Zeroizing<Vec<u8>> {
-    let mut answer = Zeroizing::new(Vec::with_capacity(MAX_ANSWER));
+    let mut answer = key_buffer();
     let reason: String = failure.unwrap_or("").chars().take(MAX_MESSAGE).collect();
     let none = None::<core::iter::Empty<&str>>;
     write_key_response(&mut answer, failure.is_none(), &reason, none, "");

@@ -49,6 +49,9 @@ use crate::wire::Wire;
 use crate::wire::message::{self, Filters, QueryResponse};
 use crate::wire::query::{QueryFlags, QueryKey};
 
+/// The maximum number of queries that wait for the same thing: answers, a reminder, the application or the saved keyring.
+const MAX_OPEN: usize = 1024;
+
 /// The queries that a node has sent and received.
 #[derive(Debug, Clone, Saved)]
 pub(crate) struct Queries {

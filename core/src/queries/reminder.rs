@@ -9,8 +9,7 @@ use alloc::vec::Vec;
 
 use serf_derive::Saved;
 
-use super::QueryHandler;
-use super::collector::MAX_OPEN;
+use super::{MAX_OPEN, QueryHandler};
 use crate::context::Cx;
 use crate::context::dest::{Dest, KeyChoice};
 use crate::context::outbox::Output;

@@ -2,6 +2,7 @@
 
 use serf_derive::Saved;
 
+use super::MAX_OPEN;
 use crate::context::query::ReplyTo;
 use crate::error::SizeError;
 use crate::member::Name;
@@ -10,9 +11,6 @@ use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message;
 use crate::wire::query::{QueryFlags, QueryKey};
-
-/// The maximum number of open queries. Beyond it, the one with the lowest Lamport time expires.
-pub(crate) const MAX_OPEN: usize = 1024;
 
 /// Why a query could not be answered.
 // The messages match HashiCorp Serf's, because scripts may depend on them.
@@ -49,7 +47,7 @@ struct Open {
     answered: bool,
 }
 
-/// The queries that the application may still answer.
+/// The queries that the application may still answer. Beyond [`MAX_OPEN`], the one with the lowest Lamport time expires.
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Responder {
     open: SortedMap<QueryKey, Open>,
