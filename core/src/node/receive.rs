@@ -16,7 +16,7 @@ use crate::membership::{Source, same_endpoint};
 use crate::paths::{Arrival, Received};
 use crate::probe::{Acked, round_trips};
 use crate::time::Instant;
-use crate::transport::envelope::KEY_OFFER_SEQ;
+use crate::transport::UNAWAITED_SEQ;
 use crate::transport::streams::Purpose;
 use crate::wire::message::{Ack, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage};
 use crate::wire::native::{self, MessageError, read_message, read_packet};
@@ -402,7 +402,7 @@ impl Node {
                 }
             }
             Acked::Helped | Acked::Late => return,
-            Acked::Unknown if ack.seq == KEY_OFFER_SEQ => return,
+            Acked::Unknown if ack.seq == UNAWAITED_SEQ => return,
             Acked::Unknown if self.members.on_verification_ack(ack.seq, &mut self.cx) => return,
             Acked::Unknown if self.on_farewell_ack(ack.seq) => return,
             Acked::Unknown => {

@@ -16,9 +16,10 @@ use crate::push_pull::identify;
 use crate::push_pull::write::is_brief;
 use crate::secret;
 use crate::time::Instant;
+use crate::transport::UNAWAITED_SEQ;
 use crate::transport::exchange::{self, Closed, Progress};
 use crate::transport::kept::KEPT;
-use crate::transport::streams::{IDENTIFY_SEQ, REFUSAL_SEQ, Role};
+use crate::transport::streams::{IDENTIFY_SEQ, Role};
 use crate::wire::memberlist::Unpacker;
 use crate::wire::message::{Direct, DirectKind, StateDelta, StreamMessage};
 use crate::wire::{Wire, native};
@@ -291,7 +292,7 @@ impl Node {
                 if result == Err(StreamFailure::Refused) {
                     let Self { cx, members, .. } = self;
                     members.on_refusal(&target, cx);
-                    if seq == REFUSAL_SEQ {
+                    if seq == UNAWAITED_SEQ {
                         members.on_late_refusal(&target, cx);
                     }
                     self.detector.request_indirect_dials(seq, members, cx);

@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
+use super::UNAWAITED_SEQ;
 use super::peer_keys::PeerKeys;
 use crate::action::StreamFailure;
 use crate::context::Cx;
@@ -26,9 +27,6 @@ use crate::wire::seal::{self, FRAME_FIRST_BYTE, PACKET_OVERHEAD, Seal, SealError
 
 /// The minimum interval between reports of decryption failures.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
-
-/// The sequence number of a ping that only offers the primary key. Nothing waits for its ack.
-pub(crate) const KEY_OFFER_SEQ: u32 = u32::MAX;
 
 /// Labels and encrypts packets and streams. Frequently used fields come first in memory.
 #[derive(Debug, Clone, Saved)]
@@ -145,7 +143,7 @@ impl Envelope {
     pub(crate) fn on_probe_answered(&mut self, member: &Profile, cx: &mut Cx) {
         if !self.peer_keys.is_empty() {
             self.peer_keys.on_offer(member.addr, cx.now);
-            self.offer_primary_key(KEY_OFFER_SEQ, member, cx);
+            self.offer_primary_key(UNAWAITED_SEQ, member, cx);
         }
     }
 

@@ -31,6 +31,10 @@ use crate::rng::Rng;
 use crate::wire::label::Label;
 use crate::wire::memberlist::{Compressor, Unpacker};
 
+/// The sequence number of a ping for whose ack nothing waits. In a datagram it offers the primary key, and on a stream
+/// it tests whether a suspect refuses connections.
+pub(crate) const UNAWAITED_SEQ: u32 = u32::MAX;
+
 /// The transport's state. Frequently used fields come first in memory.
 #[derive(Debug, Clone, Saved)]
 #[repr(C, align(64))]

@@ -6,6 +6,7 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
+use super::UNAWAITED_SEQ;
 use crate::action::{CommandId, StreamId};
 use crate::config::Config;
 use crate::context::Cx;
@@ -30,9 +31,6 @@ const REDIAL_CONNECT_PROBES: u32 = 3;
 
 /// The sequence number in the ping of [`Role::Identify`].
 pub(crate) const IDENTIFY_SEQ: u32 = 0;
-
-/// The sequence number of a ping that only tests whether a suspect refuses connections.
-pub(crate) const REFUSAL_SEQ: u32 = u32::MAX;
 
 /// The open streams, by id.
 #[derive(Debug, Clone, Default, Saved)]
@@ -200,7 +198,7 @@ impl Streams {
     /// Dials a suspect to see whether it refuses, unless such a dial is in flight.
     pub(crate) fn test_refusal(&mut self, member: &Profile, cx: &mut Cx) {
         let role = Role::Ping {
-            seq: REFUSAL_SEQ,
+            seq: UNAWAITED_SEQ,
             target: member.name.clone(),
             wire: cx.wire_to(member),
         };
