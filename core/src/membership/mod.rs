@@ -17,6 +17,7 @@
 //! - `restored`: members that are known only from a snapshot
 //! - `slow`: the members and sites that lag, by name
 //! - `delta`: the table as a data set for repair
+//! - `fanout`: how many peers to try at once
 //! - `lookup`, `order`, `scaling`: destinations, random orders and size-dependent limits
 
 pub(crate) mod accusations;
@@ -25,6 +26,7 @@ pub(crate) mod apply;
 pub(crate) mod bans;
 mod delta;
 mod excluded;
+pub(crate) mod fanout;
 mod intents;
 pub(crate) mod lookup;
 pub(crate) mod order;

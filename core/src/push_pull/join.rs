@@ -8,19 +8,16 @@ use core::net::SocketAddr;
 
 use serf_derive::Saved;
 
+use super::MAX_ROUTINE_DIALS;
 use crate::action::{CommandId, Outcome, StreamFailure};
 use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::error::CommandError;
 use crate::limits::MAX_COMMANDS;
 use crate::membership::Members;
+use crate::membership::fanout::Fanout;
 use crate::transport::streams::{Role, Streams};
 use crate::wire::Wire;
-
-/// Concurrent dials of one join: at first, at most, and at most once a peer has answered.
-const INITIAL_DIALS: usize = 8;
-const MAX_DIALS: usize = 256;
-const MAX_DIALS_WHEN_ANSWERED: usize = 64;
 
 /// Seeds that one join accepts.
 pub(crate) const MAX_SEEDS: usize = 1024;
@@ -43,7 +40,8 @@ pub(crate) struct Join {
     /// Seeds still to be dialled, in reverse order.
     waiting: Vec<(SocketAddr, Role)>,
     in_flight: usize,
-    limit: usize,
+    /// The limit on `in_flight`.
+    fanout: Fanout,
     contacted: Vec<SocketAddr>,
     failed: Vec<(SocketAddr, StreamFailure)>,
 }
@@ -93,7 +91,7 @@ impl Joins {
             mode,
             waiting: seeds.into_iter().rev().collect(),
             in_flight: 0,
-            limit: INITIAL_DIALS,
+            fanout: Fanout::new(),
             contacted: Vec::new(),
             failed: Vec::new(),
         });
@@ -133,14 +131,13 @@ impl Joins {
             let answered = join.succeeded() && members.table().live() > 1;
             let satisfied = answered && join.mode.any;
             if on_timer {
-                let most = match answered {
-                    true => MAX_DIALS_WHEN_ANSWERED,
-                    false => MAX_DIALS,
-                };
-                join.limit = most.min(join.limit * 4);
+                join.fanout.widen();
+                if answered {
+                    join.fanout.limit_to(MAX_ROUTINE_DIALS);
+                }
             }
             while !satisfied
-                && join.in_flight < join.limit
+                && join.in_flight < join.fanout.peers()
                 && let Some((addr, role)) = join.waiting.pop()
             {
                 join.in_flight += 1;

@@ -41,6 +41,9 @@ use crate::time::{Instant, nanos};
 use crate::wire::Wire;
 use crate::wire::message::RawName;
 
+/// The peers of one kind that are dialled at once, except by a join that still waits for its first answer.
+const MAX_ROUTINE_DIALS: usize = 64;
+
 /// The joins, the redials and the schedule of periodic push/pulls.
 #[derive(Debug, Clone, Saved)]
 #[repr(C, align(64))]

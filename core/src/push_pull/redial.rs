@@ -11,8 +11,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use serf_derive::Saved;
 
-use super::identify;
 use super::join::MAX_SEEDS;
+use super::{MAX_ROUTINE_DIALS, identify};
 use crate::action::StreamFailure;
 use crate::context::Cx;
 use crate::context::dest::given_or;
@@ -45,9 +45,6 @@ const BACKOFFS: [(u64, u64); 2] = [(20, 6), (4, 3)];
 
 /// The failed members that are dialled regardless of their backoff, in the turn after one was found again.
 const FOLLOW_UP_DIALS: usize = 32;
-
-/// Configured seeds that are dialled in one turn.
-const MAX_SEED_DIALS: usize = 64;
 
 /// The longest backoff, in turns, from a seed that answers but does not become a member.
 const MAX_SEED_BACKOFF: u32 = 12;
@@ -170,9 +167,9 @@ impl Redial {
                 self.fruitless.remove(&addr);
             }
         }
-        let skipped = self.turn as u64 * MAX_SEED_DIALS as u64 % lost.len().max(1) as u64;
+        let skipped = self.turn as u64 * MAX_ROUTINE_DIALS as u64 % lost.len().max(1) as u64;
         let in_turn = lost.iter().cycle().skip(skipped as usize);
-        for &addr in in_turn.take(lost.len().min(MAX_SEED_DIALS)) {
+        for &addr in in_turn.take(lost.len().min(MAX_ROUTINE_DIALS)) {
             let backoff = self.fruitless.get(&addr).map_or(1, |it| it.0);
             if self.turn.is_multiple_of(backoff) {
                 streams.redial(self.seed_role(addr, cx), addr, cx);
