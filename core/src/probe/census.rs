@@ -38,8 +38,8 @@ const STEP_BOUNDS: (usize, usize) = (64, 256);
 /// The consecutive steps in which a witness must have answered.
 const TRUSTED_STEPS: u32 = 8;
 
-/// Probe intervals before the result is reported.
-const REPORT_PROBES: u32 = 5;
+/// Probe intervals for which an outage counts as brief. It is not reported, and gets at most one census.
+pub(super) const BRIEF_OUTAGE_PROBES: u32 = 5;
 
 /// The silent members are suspected after one probe interval for this many members, within these bounds. When the
 /// outage ends each of them has to refute, which costs every node more the larger the cluster is.
@@ -116,7 +116,7 @@ impl Census {
 
     /// Returns the result, once there is one.
     pub(super) fn side(&self, cx: &Cx) -> Option<Side> {
-        if !self.has_lasted(REPORT_PROBES, cx) {
+        if !self.has_lasted(BRIEF_OUTAGE_PROBES, cx) {
             None
         } else if self.witnesses.is_empty() {
             Some(Side::CutOff)

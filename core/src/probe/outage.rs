@@ -4,15 +4,12 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::Detector;
-use super::census::Census;
+use super::census::{BRIEF_OUTAGE_PROBES, Census};
 use crate::context::Cx;
 use crate::member::{Slot, Status};
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
 use crate::reachability::Side;
-
-/// Probe intervals from the start of one census to that of the next, at least.
-const BACKOFF_PROBES: u32 = 5;
 
 impl Detector {
     /// Begins a census after a probe in which no helper has answered either.
@@ -20,7 +17,7 @@ impl Detector {
         // Without verification, a wrong suspicion is too likely to end in a failure.
         let is_enabled = cx.batches && cx.params.lifeguard.suspicion;
         if is_enabled && self.census.is_none() && self.next_census <= cx.now {
-            self.next_census = cx.now + cx.params.probe_interval * BACKOFF_PROBES;
+            self.next_census = cx.now + cx.params.probe_interval * BRIEF_OUTAGE_PROBES;
             self.census = Some(Box::new(Census::begin(self.rng.next_u64(), members, cx)));
         }
     }

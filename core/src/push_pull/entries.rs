@@ -7,6 +7,7 @@ use crate::context::Cx;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::lookup::sync_entries;
+use crate::membership::suspicion::are_few;
 use crate::membership::table::record::{Record, State};
 use crate::stats::Counters;
 use crate::wire::Wire;
@@ -14,9 +15,6 @@ use crate::wire::message::{Sync, SyncEntry, SyncState};
 
 /// The minimum size of a push/pull entry in either wire format, in bytes.
 const SHORTEST_ENTRY: usize = 16;
-
-/// The number of accusations above which a peer may be from the other side of a partition.
-const MANY_ACCUSED: usize = 32;
 
 /// The progress through one list.
 #[derive(Debug, Default)]
@@ -99,7 +97,7 @@ impl Comparison {
     /// Returns `true` if the peer seems to be from the other side of a partition. It has accused this many
     /// members that are alive here.
     pub(crate) const fn shows_partition(&self, accused: usize) -> bool {
-        self.has_returned && accused > MANY_ACCUSED
+        self.has_returned && !are_few(accused)
     }
 
     /// Returns `false` if none of the peer's members has a compatible version.

@@ -23,6 +23,7 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 use self::accuser::Accuser;
+use self::isolation::FEW_SUSPECTS;
 use super::scaling::{Scale, suspicion_timeouts};
 use crate::config::Config;
 use crate::time::{Instant, nanos};
@@ -223,6 +224,11 @@ impl Suspicion {
     pub(crate) fn accusers_mut(&mut self) -> impl Iterator<Item = &mut Accuser> {
         self.accusers.iter_mut()
     }
+}
+
+/// Returns `true` if this many suspects can be verified one by one. More of them point to the network.
+pub(crate) const fn are_few(suspects: usize) -> bool {
+    suspects <= FEW_SUSPECTS
 }
 
 /// Returns how long a round takes: `probe_timeout` for the first ping, a fifth of it for the second.

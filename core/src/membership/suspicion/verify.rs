@@ -7,10 +7,9 @@
 use core::time::Duration;
 
 use super::accuser::Accuser;
-use super::isolation::FEW_SUSPECTS;
 use super::pings::MAX_PINGS;
 use super::verdicts::Verdict;
-use super::{Stage, Suspicion, round_time};
+use super::{Stage, Suspicion, are_few, round_time};
 use crate::context::Cx;
 use crate::event::Cause;
 use crate::member::Slot;
@@ -194,7 +193,7 @@ impl Members {
 
     /// Half of the limit is reserved for suspicions that are about to end.
     fn can_spare_ping(&mut self, cx: &Cx) -> bool {
-        self.suspicions.len() <= FEW_SUSPECTS && self.pings.available(cx) > MAX_PINGS / 2
+        are_few(self.suspicions.len()) && self.pings.available(cx) > MAX_PINGS / 2
     }
 
     fn ping(&mut self, suspect: Slot, suspicion: &Suspicion, cx: &mut Cx) {
