@@ -9,7 +9,7 @@ use core::ops::Range;
 use serf_derive::Saved;
 
 use super::buffer::{self, EventBuffer};
-use super::time_set::TimeSet;
+use super::time_set::{MAX_REMEMBERED, TimeSet};
 use crate::clock::LamportTime;
 use crate::limits::MAX_USER_EVENT;
 use crate::reconcile::{Delta, Entry, Request};
@@ -20,15 +20,13 @@ use crate::user_event::UserEvent;
 /// Events kept for repair. All nodes keep the same number, so that their checksums agree.
 const MAX_RECENT: usize = 512;
 
-/// Deliveries that are remembered in case the tree brings the same event.
-const MAX_UNCLAIMED: usize = 16_384;
-
 type Key = (LamportTime, u64);
 
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct GossipedEvents {
     checksum: u64,
     recent: SortedMap<Key, UserEvent>,
+    /// Deliveries that are remembered in case the tree brings the same event.
     unclaimed: SortedSet<Key>,
     /// Earlier events predate this node's membership.
     pub(crate) start: LamportTime,
@@ -64,7 +62,7 @@ impl GossipedEvents {
     pub(crate) fn on_delivered(&mut self, event: &UserEvent) {
         self.keep(event.clone());
         self.unclaimed.insert(key(event));
-        if self.unclaimed.len() > MAX_UNCLAIMED {
+        if self.unclaimed.len() > MAX_REMEMBERED {
             self.unclaimed.pop_first();
         }
     }

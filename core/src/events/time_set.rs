@@ -7,8 +7,8 @@ use serf_derive::Saved;
 use crate::clock::LamportTime;
 use crate::sorted::SortedMap;
 
-/// Ranges that a set holds. Above this, it forgets the earliest.
-const MAX_RANGES: usize = 16_384;
+/// The entries of each record of gossiped events, be they deliveries or ranges of times. Above this, it forgets the earliest.
+pub(super) const MAX_REMEMBERED: usize = 16_384;
 
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct TimeSet {
@@ -22,7 +22,7 @@ impl TimeSet {
         if !times.is_empty() {
             self.ranges.insert(times.start, times.end);
         }
-        if self.ranges.len() > MAX_RANGES {
+        if self.ranges.len() > MAX_REMEMBERED {
             self.ranges.pop_first();
         }
     }
@@ -93,7 +93,7 @@ mod tests {
     #[test]
     fn a_full_set_forgets_its_earliest_range() {
         let mut set = TimeSet::default();
-        let end = 2 * MAX_RANGES as u64 + 1;
+        let end = 2 * MAX_REMEMBERED as u64 + 1;
         set.insert(times(0..end));
         for odd in (1..end).step_by(2) {
             set.remove(times(odd..odd + 1));

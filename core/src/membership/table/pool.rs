@@ -83,7 +83,6 @@ fn hash<T: Hash + ?Sized>(value: &T) -> u64 {
     FixedState::default().hash_one(value)
 }
 
-const MIN_SWEEP: usize = 64;
 const RINGS_PER_SWEEP: u64 = 16;
 
 /// A set of interned values.
@@ -98,7 +97,7 @@ impl<T: ?Sized> Default for Set<T> {
     fn default() -> Self {
         Self {
             table: HashTable::new(),
-            sweep_at: MIN_SWEEP,
+            sweep_at: 0,
         }
     }
 }
@@ -111,7 +110,9 @@ impl<T: ?Sized> Set<T> {
     fn insert(&mut self, key: u64, value: Arc<T>, rehash: impl Fn(&T) -> u64) -> Arc<T> {
         if self.table.len() >= self.sweep_at {
             self.table.retain(|value| Arc::strong_count(value) > 1);
-            self.sweep_at = (self.table.len() * 2).max(MIN_SWEEP);
+            self.sweep_at = self.table.len() * 2;
+            // A sweep takes time in proportion to the capacity.
+            self.table.shrink_to(self.sweep_at, |value| rehash(value));
         }
         let rehash = |value: &Arc<T>| rehash(value);
         self.table.insert_unique(key, Arc::clone(&value), rehash);
