@@ -13,11 +13,10 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use super::Members;
-use super::Source;
 use super::lookup::sync_entries;
 use super::table::pool;
 use super::table::record::{Record, State};
+use super::{MAX_SIDE_LIST, Members, Source};
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::event::Event;
@@ -30,9 +29,6 @@ use crate::wire::message::{Accusation, Alive, RawName, Sync, SyncEntry, SyncStat
 
 /// The time for which a refusal is cached.
 const REFUSED_FOR: Duration = Duration::from_secs(60);
-
-/// The maximum number of cached refusals.
-const MAX_REFUSED: usize = 1024;
 
 /// The waiting and the refused newcomers.
 #[derive(Debug, Clone, Default, Saved)]
@@ -104,7 +100,7 @@ impl Admission {
     }
 
     fn refuse(&mut self, record: Record, reason: &str, now: Instant) {
-        if self.refused.len() >= MAX_REFUSED {
+        if self.refused.len() >= MAX_SIDE_LIST {
             self.refused.clear();
         }
         let refused = Refused {

@@ -1,16 +1,16 @@
 //! Members that cannot be added, because of an incompatible version or an invalid name. They are
 //! skipped, so that they do not keep the other members apart.
 
-use alloc::boxed::Box;
 use alloc::string::String;
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use serf_derive::Saved;
 
-use super::{Members, same_endpoint};
+use super::{MAX_SIDE_LIST, Members, same_endpoint};
 use crate::context::Cx;
 use crate::event::{Event, Exclusion};
+use crate::member::name_hash;
 use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::Alive;
@@ -18,24 +18,21 @@ use crate::wire::message::Alive;
 /// The minimum interval between reports about one member.
 const REPORT_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// The maximum number of members whose last report is tracked.
-const MAX_REPORTED: usize = 64;
-
-/// The time of the last report about each excluded member.
+/// The time of the last report about each excluded member, by the hash of its name. An invalid name can be of any length.
 #[derive(Debug, Clone, Default, Saved)]
-pub(super) struct Excluded(SortedMap<Box<[u8]>, Instant>);
+pub(super) struct Excluded(SortedMap<u64, Instant>);
 
 impl Excluded {
     /// Returns `true` if a report about this member is due.
-    fn should_report(&mut self, name: &[u8], now: Instant) -> bool {
-        let reported_at = self.0.get(name);
+    fn should_report(&mut self, id: u64, now: Instant) -> bool {
+        let reported_at = self.0.get(&id);
         if reported_at.is_some_and(|&reported_at| now.since(reported_at) < REPORT_INTERVAL) {
             return false;
         }
-        if self.0.len() >= MAX_REPORTED {
+        if self.0.len() >= MAX_SIDE_LIST {
             self.0.clear();
         }
-        self.0.insert(name.into(), now);
+        self.0.insert(id, now);
         true
     }
 }
@@ -66,7 +63,7 @@ impl Members {
     /// Emits an exclusion event, at a limited rate.
     pub(crate) fn report_excluded(&mut self, alive: &Alive<'_>, why: Exclusion, cx: &mut Cx) {
         let name = alive.name.as_bytes();
-        if self.excluded.should_report(name, cx.now) {
+        if self.excluded.should_report(name_hash(alive.name), cx.now) {
             cx.event(Event::Excluded {
                 name: String::from_utf8_lossy(name).into_owned(),
                 addr: alive.addr,

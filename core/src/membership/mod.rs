@@ -69,8 +69,9 @@ use crate::member::{Name, Profile, Slot, Status};
 use crate::time::Instant;
 use crate::wire::message::{Alive, RawName};
 
-/// The maximum number of buffered intents about unknown members.
-const MAX_INTENTS: usize = 4096;
+/// The limit on each list of names that peers can fill beside the table: pending intents and prunes, and refused and
+/// excluded members.
+const MAX_SIDE_LIST: usize = 4096;
 
 /// The member table and the state that guards its transitions.
 #[derive(Debug, Clone, Saved)]
@@ -166,7 +167,7 @@ impl Members {
             rounds: Rounds::default(),
             pings: Pings::default(),
             unknown_names: UnknownAccusers::default(),
-            intents: Intents::new(MAX_INTENTS),
+            intents: Intents::new(MAX_SIDE_LIST),
             excluded: Excluded::default(),
             unconfirmed: false,
             restored_alive: 0,

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::time::Duration;
 
-use super::Members;
 use super::suspicion::accuser::Accuser;
+use super::{MAX_SIDE_LIST, Members};
 use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::member::{Name, Profile, Slot, Status};
@@ -14,9 +14,6 @@ use crate::tags;
 
 /// A full table evicts one in this many members, the longest departed first.
 const FORGOTTEN_AT_ONCE: usize = 64;
-
-/// Members that may wait to be pruned once they have left.
-const MAX_PRUNES: usize = 1024;
 
 /// The least time for which a member that asks to be forgotten is kept, so that its departure spreads.
 const MIN_FORGET_AFTER: Duration = Duration::from_secs(10);
@@ -93,7 +90,7 @@ impl Members {
         let slot = self.table.find(name.into())?;
         match self.table.get(slot)?.status() {
             Status::Left | Status::Failed => return Some(slot),
-            Status::Leaving if self.prunes.len() < MAX_PRUNES => {
+            Status::Leaving if self.prunes.len() < MAX_SIDE_LIST => {
                 self.prunes
                     .push((cx.now + departure_time(cx), name.clone()));
                 self.watch_prunes(cx);
