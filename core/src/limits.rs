@@ -111,6 +111,16 @@ fn response_len(response: &QueryResponse<'_>) -> usize {
 /// The maximum number of commands of one kind in flight.
 pub(crate) const MAX_COMMANDS: usize = 256;
 
+/// The length to which the reason for a refusal or a failed key operation is truncated, in bytes.
+pub(crate) const MAX_REASON: usize = 200;
+
+/// Truncates a reason to [`MAX_REASON`], between two characters.
+pub(crate) fn shortened(reason: &str) -> &str {
+    let ends = reason.char_indices().map(|(at, c)| at + c.len_utf8());
+    let end = ends.take_while(|&end| end <= MAX_REASON).last();
+    &reason[..end.unwrap_or(0)]
+}
+
 /// An upper bound on the bytes of a packet that are not messages.
 pub(crate) const PACKET_OVERHEAD: usize = 64;
 

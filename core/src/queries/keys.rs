@@ -19,6 +19,7 @@ use crate::error::CommandError;
 use crate::event::Event;
 use crate::keyring::report::{KeyOperation, KeyReport};
 use crate::keyring::{Keyring, KeyringError};
+use crate::limits::{MAX_REASON, shortened};
 use crate::member::Name;
 use crate::query::{Answer, QueryParams};
 use crate::sorted::{SortedMap, SortedSet};
@@ -29,9 +30,6 @@ use crate::wire::memberlist::{
 use crate::wire::message;
 use crate::wire::query::QueryKey;
 
-/// The length to which a member's message is truncated, in bytes.
-const MAX_MESSAGE: usize = 256;
-
 /// The message for a member that has missed a rotation.
 const LACKS_KEY: &str = "does not have the key in use: install it again";
 
@@ -39,7 +37,7 @@ const LACKS_KEY: &str = "does not have the key in use: install it again";
 const MAX_KEYS: usize = 256;
 
 /// An upper bound on a request or a response, in bytes.
-const MAX_PAYLOAD: usize = MAX_MESSAGE + (Keyring::MAX_KEYS + 1) * 48;
+const MAX_PAYLOAD: usize = MAX_REASON + (Keyring::MAX_KEYS + 1) * 48;
 
 /// The relay factor of responses, so that one lost packet does not report a member as silent.
 const RELAYS: u8 = 3;
@@ -289,9 +287,9 @@ fn key_buffer() -> Zeroizing<Vec<u8>> {
 /// Encodes the response to a key operation.
 fn key_answer(failure: Option<&str>) -> Zeroizing<Vec<u8>> {
     let mut answer = key_buffer();
-    let reason: String = failure.unwrap_or("").chars().take(MAX_MESSAGE).collect();
+    let reason = shortened(failure.unwrap_or(""));
     let none = None::<core::iter::Empty<&str>>;
-    write_key_response(&mut answer, failure.is_none(), &reason, none, "");
+    write_key_response(&mut answer, failure.is_none(), reason, none, "");
     answer
 }
 
@@ -304,7 +302,7 @@ impl KeyReport {
                 .insert(from, "the answer cannot be read".to_owned());
             return;
         };
-        let message: String = response.message.chars().take(MAX_MESSAGE).collect();
+        let message = shortened(response.message).to_owned();
         if !response.done {
             self.failed.insert(from, message);
             return;

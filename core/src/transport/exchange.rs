@@ -14,6 +14,7 @@ use crate::action::{StreamFailure, StreamId, StreamInput};
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::{Cx, Phase};
 use crate::event::Event;
+use crate::limits::shortened;
 use crate::time::Instant;
 use crate::wire::memberlist::{self, Unpacker};
 use crate::wire::message::StreamMessage;
@@ -310,14 +311,6 @@ fn classify_refusal(reason: &str) -> Fault {
     } else {
         StreamFailure::Declined
     }
-}
-
-/// Truncates a peer's text for display.
-fn shortened(text: &str) -> &str {
-    const MAX: usize = 200;
-    let end = text.char_indices().map(|(at, c)| at + c.len_utf8());
-    let end = end.take_while(|&end| end <= MAX).last();
-    &text[..end.unwrap_or(0)]
 }
 
 /// Decodes a stream message. Also returns the wire format for the response.
