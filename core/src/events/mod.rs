@@ -41,6 +41,9 @@ use crate::wire::native::{self, Items};
 /// Bytes of event history for each unit of `event_buffer`.
 const HISTORY_PER_TIME: usize = 4096;
 
+/// Bytes of bookkeeping that a stored event counts for, which also bounds the number of events.
+const EVENT_OVERHEAD: usize = 96;
+
 /// The bits that mark an origin whose coalesced events have send times. Version 0.1.2 drops those
 /// when it repairs an event, but keeps its origin and age.
 const DATING: u64 = 0xffff;
@@ -328,6 +331,11 @@ impl Events {
             report_missed(times, cx);
         }
     }
+}
+
+/// Returns the bytes that an event counts for in the buffer and in the log.
+const fn stored_size(name: &str, payload: &[u8]) -> usize {
+    name.len() + payload.len() + EVENT_OVERHEAD
 }
 
 fn deliver(event: UserEvent, cx: &mut Cx) {

@@ -14,6 +14,7 @@ use core::ops::Range;
 use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::stored_size;
 use crate::clock::LamportTime;
 use crate::clock::window::{Refused, Window};
 use crate::membership::table::pool::ProfilePool;
@@ -24,11 +25,8 @@ use crate::wire::message::{self, EventId};
 /// The maximum number of events with one time. Concurrent senders can share a time.
 pub(crate) const MAX_PER_TIME: usize = 1024;
 
-/// The size limit of all events: their names, payloads and [`OVERHEAD`].
+/// The size limit of all events: the sum of their [`stored_size`].
 pub(crate) const MAX_BYTES: usize = 1 << 20;
-
-/// The bytes charged per event, which also bounds their number.
-const OVERHEAD: usize = 64;
 
 /// Whether the node has been in a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
@@ -102,7 +100,7 @@ impl EventBuffer {
                 }
             }
         };
-        let size = size(event.name, event.payload);
+        let size = stored_size(event.name, event.payload);
         if !self.make_room(size, event.ltime) {
             return Err(Refused::Full);
         }
@@ -281,7 +279,10 @@ pub(crate) fn id(event: &UserEvent) -> EventId {
 }
 
 fn total(events: &[UserEvent]) -> usize {
-    events.iter().map(|it| size(&it.name, &it.payload)).sum()
+    events
+        .iter()
+        .map(|it| stored_size(&it.name, &it.payload))
+        .sum()
 }
 
 fn digest(events: &[UserEvent]) -> u64 {
@@ -296,10 +297,6 @@ fn hash(event: &UserEvent) -> u64 {
 pub(crate) fn message_hash(event: &message::UserEvent<'_>) -> u64 {
     let name = xxh3_64_with_seed(event.name.as_bytes(), event.ltime.get());
     xxh3_64_with_seed(event.payload, name)
-}
-
-fn size(name: &str, payload: &[u8]) -> usize {
-    name.len() + payload.len() + OVERHEAD
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 pub(crate) use self::delta::{LogItem, seen_at};
+use super::stored_size;
 use crate::clock::LamportTime;
 use crate::reconcile::Entry;
 use crate::snapshot::EventCursors;
@@ -29,9 +30,6 @@ use crate::wire::message::ChainedEvent;
 
 /// Origins that are remembered. Above this, those that have been idle longest are forgotten.
 const MAX_ORIGINS: usize = 16_384;
-
-/// Bytes of bookkeeping that a stored event counts for.
-const EVENT_OVERHEAD: usize = 96;
 
 /// An event with its position in its origin's chain.
 #[derive(Debug, Clone, PartialEq, Eq, Saved)]
@@ -54,7 +52,7 @@ impl Logged {
     }
 
     fn size(&self) -> usize {
-        self.event.name.len() + self.event.payload.len() + EVENT_OVERHEAD
+        stored_size(&self.event.name, &self.event.payload)
     }
 }
 
