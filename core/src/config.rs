@@ -217,6 +217,8 @@ pub struct Config {
     pub max_stream_message: usize,
     /// The maximum number of concurrent inbound streams. Together they may buffer four times
     /// `max_stream_message`; a stream that would exceed this is closed.
+    ///
+    /// A node also holds up to half as many tunnels, and a quarter as many each of idle streams and of dials on behalf of peers.
     pub max_inbound_streams: usize,
     /// The maximum number of members of any status. A full table evicts the members that have been
     /// gone longest. If there are none, new members are dropped and counted.

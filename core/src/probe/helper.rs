@@ -131,9 +131,6 @@ fn nack_after(cx: &Cx) -> Duration {
     interval.saturating_sub(timeout).min(timeout) * 4 / 5
 }
 
-/// The maximum number of dials in flight for peers. Each takes a file descriptor.
-const MAX_INDIRECT_DIALS: usize = 32;
-
 impl Transport {
     /// Checks whether a member also refuses this node's connections, on behalf of a peer.
     #[cold]
@@ -152,7 +149,8 @@ impl Transport {
             cx.counters.dropped_unknown_member += 1;
             return;
         };
-        if self.streams.indirect_dials() >= MAX_INDIRECT_DIALS {
+        // Each takes a file descriptor.
+        if self.streams.indirect_dials() >= cx.params.max_inbound_streams.div_ceil(4) {
             cx.counters.refused_helper_probes += 1;
             return;
         }

@@ -27,9 +27,6 @@ use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::Wire;
 
-/// Tunnels at once. Each takes a file descriptor.
-const MAX_TUNNELS: usize = 64;
-
 /// Bytes that may wait for a tunnel to open.
 const MAX_WAITING: usize = 32 << 10;
 
@@ -179,7 +176,8 @@ impl Transport {
         waiting: Option<Vec<u8>>,
         cx: &mut Cx,
     ) {
-        if self.tunnels.len() >= MAX_TUNNELS.min(cx.params.max_inbound_streams / 2)
+        // Each takes a file descriptor.
+        if self.tunnels.len() >= cx.params.max_inbound_streams / 2
             && let Some((oldest, _)) = self.tunnels.pop_first()
         {
             close(oldest, cx);
