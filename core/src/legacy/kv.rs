@@ -3,21 +3,16 @@
 
 use alloc::vec::Vec;
 
-use super::Legacy;
+use super::{DIGEST_PROBES, Legacy};
 use crate::context::Cx;
 use crate::kv::States;
 use crate::member::name_hash;
 use crate::membership::Members;
+use crate::push_pull::write::STATE_BUDGET;
 use crate::reconcile::{Delta, Entry, Request};
 use crate::transport::streams::Streams;
 use crate::wire::message::{RawName, StateDelta, StateDigest, StateVersion};
 use crate::wire::native::Items;
-
-/// Bytes of a list on a stream. The rest follows with the next fetch.
-const MAX_LIST: usize = 4 << 20;
-
-/// Probe intervals between two fetches for a differing digest.
-const FETCH_PROBES: u32 = 2;
 
 impl Legacy {
     /// Fetches from a peer whose digest differs from `own`.
@@ -30,7 +25,7 @@ impl Legacy {
         cx: &mut Cx,
     ) {
         if theirs.digest != own && self.next_state_fetch <= cx.now {
-            self.next_state_fetch = cx.now + cx.params.probe_interval * FETCH_PROBES;
+            self.next_state_fetch = cx.now + cx.params.probe_interval * DIGEST_PROBES;
             fetch(theirs.from, members, streams, cx);
         }
     }
@@ -101,7 +96,9 @@ pub(crate) fn answer_versions(
     out.list
 }
 
+/// Returns an empty list. What does not fit follows with the next fetch.
+///
 /// The last item may exceed the budget by a whole state, which takes up to half of a message.
 fn list(cx: &Cx) -> Delta {
-    Delta::new(MAX_LIST.min(cx.params.max_stream_message / 4))
+    Delta::new(STATE_BUDGET.min(cx.params.max_stream_message / 4))
 }

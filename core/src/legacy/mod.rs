@@ -27,8 +27,8 @@ use crate::transport::streams::{Purpose, Streams};
 use crate::wire::Wire;
 use crate::wire::message::{Digest, EventOffer, RawName};
 
-/// Probe intervals between two push/pulls for differing members.
-const MEMBER_SYNC_PROBES: u32 = 4;
+/// Probe intervals between two exchanges for a digest that differs, be it of the members or of the key-value state.
+const DIGEST_PROBES: u32 = 4;
 
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Legacy {
@@ -53,7 +53,7 @@ impl Legacy {
     ) {
         let comparable = theirs.covers_events() && events.floor() <= theirs.since;
         let spacing = if theirs.members != 0 && theirs.members != (members_digest as u32).max(1) {
-            cx.params.probe_interval * MEMBER_SYNC_PROBES
+            cx.params.probe_interval * DIGEST_PROBES
         } else if comparable && events.digest(theirs.since..events.end()) as u32 != theirs.events {
             // Under load this is always true, so it must cost no more than periodic push/pull.
             cx.params.push_pull_interval
