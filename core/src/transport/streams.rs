@@ -25,9 +25,9 @@ const HELD_MESSAGES: usize = 4;
 /// The time after which a silent inbound stream can be evicted.
 const SILENT: Duration = Duration::from_secs(1);
 
-/// Probe intervals within which a redial must connect. Most of its targets are down, and each attempt
+/// Probe intervals within which a redial or a tunnel must connect. Many of their targets are down, and each attempt
 /// holds a file descriptor.
-const REDIAL_CONNECT_PROBES: u32 = 3;
+const CONNECT_PROBES: u32 = 3;
 
 /// The sequence number in the ping of [`Role::Identify`].
 pub(crate) const IDENTIFY_SEQ: u32 = 0;
@@ -125,10 +125,10 @@ impl Streams {
             | Role::Sync {
                 purpose: Purpose::Seed,
                 ..
-            } => cx.params.probe_interval * REDIAL_CONNECT_PROBES,
-            _ => Duration::MAX,
+            } => connect_timeout(cx),
+            _ => cx.params.stream_timeout,
         };
-        let deadline = cx.now + cx.params.stream_timeout.min(timeout);
+        let deadline = cx.now + timeout;
         self.inbound += usize::from(role == Role::Inbound);
         self.by_deadline.insert((deadline, id.0));
         self.open.insert(
@@ -348,6 +348,12 @@ impl Streams {
             && self.inbound == open().filter(|it| it.role == Role::Inbound).count()
             && self.held == open().map(|it| it.received.len()).sum::<usize>()
     }
+}
+
+/// Returns how long a dial may take if its peer is likely to be down.
+pub(super) fn connect_timeout(cx: &Cx) -> Duration {
+    let timeout = cx.params.probe_interval * CONNECT_PROBES;
+    timeout.min(cx.params.stream_timeout)
 }
 
 /// Returns the time that `len` bytes take at the minimum rate.

@@ -18,6 +18,7 @@ use core::net::IpAddr;
 use serf_derive::Saved;
 
 use super::Transport;
+use super::streams::connect_timeout;
 use crate::action::{StreamId, StreamInput};
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::timers::Timer;
@@ -32,9 +33,6 @@ const MAX_WAITING: usize = 32 << 10;
 
 /// Bytes in both directions after which a tunnel is replaced. This bounds the backlog in the driver.
 const MAX_WRITTEN: usize = 1 << 20;
-
-/// Probe intervals within which a tunnel must open.
-const CONNECT_PROBES: u32 = 2;
 
 /// The open tunnels, oldest first.
 pub(super) type Tunnels = SortedMap<StreamId, Tunnel>;
@@ -183,10 +181,11 @@ impl Transport {
             close(oldest, cx);
             cx.counters.evicted_tunnels += 1;
         }
-        let mut lifetime = cx.params.stream_timeout;
-        if waiting.is_some() {
-            lifetime = lifetime.min(cx.params.probe_interval * CONNECT_PROBES);
-        }
+        let lifetime = if waiting.is_some() {
+            connect_timeout(cx)
+        } else {
+            cx.params.stream_timeout
+        };
         let tunnel = Tunnel {
             peer: Arc::clone(peer),
             role,
