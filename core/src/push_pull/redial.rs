@@ -43,9 +43,6 @@ const GROUP_SIZE: usize = 4;
 /// backoff is a multiple of the previous one. Otherwise a change could skip a dial.
 const BACKOFFS: [(u64, u64); 2] = [(20, 6), (4, 3)];
 
-/// The failed members that are dialled regardless of their backoff, in the turn after one was found again.
-const FOLLOW_UP_DIALS: usize = 32;
-
 /// The longest backoff, in turns, from a seed that answers but does not become a member.
 const MAX_SEED_BACKOFF: u32 = 12;
 
@@ -204,7 +201,8 @@ impl Redial {
         }
     }
 
-    /// Dials the failed members that are due. Those that failed earlier never delay a later one.
+    /// Dials the failed members that are due. Those that failed earlier never delay a later one. In the turn
+    /// after one was found again, the latest are dialled regardless of their backoff.
     fn dial_failed(&mut self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
         let is_follow_up = core::mem::take(&mut self.has_found_member);
         let departed = members.table().departed(Duration::ZERO, cx.now);
@@ -215,7 +213,7 @@ impl Redial {
             let backoff = BACKOFFS.iter().find(|it| age >= it.0).map_or(1, |it| it.1);
             let period = backoff.max(1 + (rank / GROUP_SIZE) as u64);
             let is_due = (u64::from(self.turn) + rank as u64).is_multiple_of(period);
-            if is_due || is_follow_up && rank < FOLLOW_UP_DIALS {
+            if is_due || is_follow_up && rank < MAX_ROUTINE_DIALS {
                 let role = identify::role(Purpose::Reconnect, record, cx);
                 streams.redial(role, record.profile.addr, cx);
             }
