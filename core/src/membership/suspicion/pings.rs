@@ -14,15 +14,13 @@ use crate::time::Instant;
 /// are a sample for the rest, so that a node's traffic does not grow with the size of an outage.
 pub(super) const MAX_PINGS: usize = 32;
 
-/// The latest failed probes whose ack is still recognised.
-const MAX_FAILED_PROBES: usize = 4;
-
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Pings {
     /// Oldest first.
     sent: VecDeque<SentPing>,
     last_ack: Option<Instant>,
-    /// The number and the target of each, oldest first.
+    /// The number and the target of the latest failed probes, oldest first. Like the other lists, it has at most
+    /// [`MAX_PINGS`] entries.
     failed_probes: VecDeque<(u32, Slot)>,
     /// The suspects that have recently refused a connection from this node, and when.
     pub(super) refusals: VecDeque<(Slot, Instant)>,
@@ -65,7 +63,7 @@ impl Pings {
 
     /// Remembers a probe that has led to a suspicion. Its ack may only be waiting in a queue.
     pub(crate) fn on_failed_probe(&mut self, seq: u32, suspect: Slot) {
-        if self.failed_probes.len() == MAX_FAILED_PROBES {
+        if self.failed_probes.len() == MAX_PINGS {
             self.failed_probes.pop_front();
         }
         self.failed_probes.push_back((seq, suspect));
