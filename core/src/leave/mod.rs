@@ -20,12 +20,9 @@ use crate::direct::Direct;
 use crate::gossip::{Sent, Subject};
 use crate::member::Status;
 use crate::membership::Members;
+use crate::membership::fanout::Fanout;
 use crate::membership::order::Order;
 use crate::time::Instant;
-
-/// The members that the first round of pings goes to. Their number doubles with each round, up to the maximum.
-const FIRST_PINGS: usize = 8;
-const MAX_PINGS: usize = 128;
 
 /// The leave in progress.
 #[derive(Debug, Clone, Saved)]
@@ -52,7 +49,7 @@ struct Farewell {
     /// The members that have not had a ping in this pass.
     order: Order,
     /// The size of the next round.
-    pings: usize,
+    fanout: Fanout,
     is_acknowledged: bool,
 }
 
@@ -117,7 +114,7 @@ impl Leave {
         self.farewell = Some(Farewell {
             seq: cx.take_seq(),
             order: Order::new(cx.id(), members.table().slots()),
-            pings: FIRST_PINGS,
+            fanout: Fanout::new(),
             is_acknowledged: false,
         });
         members.depart(cx);
@@ -130,14 +127,14 @@ impl Leave {
             return;
         };
         // A member that is listed as failed may be reachable again.
-        let tries_failed = farewell.pings > FIRST_PINGS || !has_staying_peer(members);
+        let tries_failed = farewell.fanout.has_widened() || !has_staying_peer(members);
         let is_target =
             |status| status == Status::Alive || tries_failed && status == Status::Failed;
         let targets = farewell.order.by_ref().filter_map(|slot| members.get(slot));
         let mut sent = 0;
         for record in targets
             .filter(|it| is_target(it.status()))
-            .take(farewell.pings)
+            .take(farewell.fanout.peers())
         {
             sent += 1;
             cx.push(Output::Farewell {
@@ -145,10 +142,10 @@ impl Leave {
                 to: record.profile.clone(),
             });
         }
-        if sent < farewell.pings {
+        if sent < farewell.fanout.peers() {
             farewell.order = Order::new(cx.id(), members.table().slots());
         }
-        farewell.pings = MAX_PINGS.min(2 * farewell.pings);
+        farewell.fanout.widen();
         let again = cx.now + cx.params.probe_timeout / 2;
         cx.timers.set(Timer::Depart, again);
         self.plan_stop(members, cx);

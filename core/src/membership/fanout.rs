@@ -22,6 +22,11 @@ impl Fanout {
         self.0
     }
 
+    /// Returns `true` after the first round.
+    pub(crate) const fn has_widened(self) -> bool {
+        self.0 > FIRST_PEERS
+    }
+
     /// Moves on to the next round.
     pub(crate) fn widen(&mut self) {
         self.0 = MAX_PEERS.min(self.0 * 4);
