@@ -25,9 +25,6 @@ const REMINDER_ROUNDS: u32 = 3;
 /// The maximum number of members to which one query is resent.
 const MAX_REMINDED: usize = 64;
 
-/// The maximum number of keys under which a request for the key list is resent.
-const MAX_KEYS_TRIED: usize = 16;
-
 /// The queries to resend, with their deadlines.
 #[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Reminders(VecDeque<(Instant, QueuedQuery)>);
@@ -75,7 +72,7 @@ impl QueryHandler<'_> {
             return;
         };
         let usual = self.envelope.key_for(to.addr);
-        let count = ring.keys().len().min(MAX_KEYS_TRIED) as u8;
+        let count = ring.keys().len() as u8;
         for index in (0..count).filter(|index| *index != usual) {
             let key = KeyChoice::at(index);
             self.cx.push(Output::Question {
