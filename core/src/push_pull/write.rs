@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::context::Cx;
+use crate::direct::FRAME_OVERHEAD;
 use crate::events::Events;
 use crate::member::VersionRange;
 use crate::membership::table::record::{State, sync_state};
@@ -13,12 +14,9 @@ use crate::reconcile::{Delta, Request};
 use crate::wire::message::{Checksums, Clocks, Sync, SyncExtension};
 use crate::wire::{Wire, native};
 
-/// An upper bound on the headers, seal and label of a push/pull.
-const FRAME_ROOM: usize = 512;
-
 /// Returns the bytes that a push/pull has left for members, next to Serf's `state`.
 pub(crate) fn member_budget(state: &[u8], cx: &Cx) -> usize {
-    let used = state.len() + FRAME_ROOM;
+    let used = state.len() + FRAME_OVERHEAD;
     cx.params.max_stream_message.saturating_sub(used)
 }
 
