@@ -275,7 +275,7 @@ proptest! {
             let expected: Vec<_> =
                 delivered.iter().filter(|e| e.0 + 8 >= clock).cloned().collect();
             prop_assert_eq!(kept, expected);
-            let bytes: usize = buffer.iter().map(|e| size(&e.name, &e.payload)).sum();
+            let bytes: usize = buffer.iter().map(|e| stored_size(&e.name, &e.payload)).sum();
             prop_assert_eq!(bytes, buffer.bytes);
         }
     }
