@@ -17,6 +17,7 @@
 //! - `restored`: members that are known only from a snapshot
 //! - `slow`: the members and sites that lag, by name
 //! - `delta`: the table as a data set for repair
+//! - `fanout`: how many peers to try at once
 //! - `lookup`, `order`, `scaling`: destinations, random orders and size-dependent limits
 
 pub(crate) mod accusations;
@@ -25,6 +26,7 @@ pub(crate) mod apply;
 pub(crate) mod bans;
 mod delta;
 mod excluded;
+pub(crate) mod fanout;
 mod intents;
 pub(crate) mod lookup;
 pub(crate) mod order;
@@ -67,8 +69,9 @@ use crate::member::{Name, Profile, Slot, Status};
 use crate::time::Instant;
 use crate::wire::message::{Alive, RawName};
 
-/// The maximum number of buffered intents about unknown members.
-const MAX_INTENTS: usize = 4096;
+/// The limit on each list of names that peers can fill beside the table: pending intents and prunes, and refused and
+/// excluded members.
+const MAX_SIDE_LIST: usize = 4096;
 
 /// The member table and the state that guards its transitions.
 #[derive(Debug, Clone, Saved)]
@@ -164,7 +167,7 @@ impl Members {
             rounds: Rounds::default(),
             pings: Pings::default(),
             unknown_names: UnknownAccusers::default(),
-            intents: Intents::new(MAX_INTENTS),
+            intents: Intents::new(MAX_SIDE_LIST),
             excluded: Excluded::default(),
             unconfirmed: false,
             restored_alive: 0,

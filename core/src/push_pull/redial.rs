@@ -11,8 +11,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use serf_derive::Saved;
 
-use super::identify;
 use super::join::MAX_SEEDS;
+use super::{MAX_ROUTINE_DIALS, identify};
 use crate::action::StreamFailure;
 use crate::context::Cx;
 use crate::context::dest::given_or;
@@ -42,12 +42,6 @@ const GROUP_SIZE: usize = 4;
 /// A failed member's age in reconnect intervals, and the turns between its dials from then on. Each
 /// backoff is a multiple of the previous one. Otherwise a change could skip a dial.
 const BACKOFFS: [(u64, u64); 2] = [(20, 6), (4, 3)];
-
-/// The failed members that are dialled regardless of their backoff, in the turn after one was found again.
-const FOLLOW_UP_DIALS: usize = 32;
-
-/// Configured seeds that are dialled in one turn.
-const MAX_SEED_DIALS: usize = 64;
 
 /// The longest backoff, in turns, from a seed that answers but does not become a member.
 const MAX_SEED_BACKOFF: u32 = 12;
@@ -170,9 +164,9 @@ impl Redial {
                 self.fruitless.remove(&addr);
             }
         }
-        let skipped = self.turn as u64 * MAX_SEED_DIALS as u64 % lost.len().max(1) as u64;
+        let skipped = self.turn as u64 * MAX_ROUTINE_DIALS as u64 % lost.len().max(1) as u64;
         let in_turn = lost.iter().cycle().skip(skipped as usize);
-        for &addr in in_turn.take(lost.len().min(MAX_SEED_DIALS)) {
+        for &addr in in_turn.take(lost.len().min(MAX_ROUTINE_DIALS)) {
             let backoff = self.fruitless.get(&addr).map_or(1, |it| it.0);
             if self.turn.is_multiple_of(backoff) {
                 streams.redial(self.seed_role(addr, cx), addr, cx);
@@ -207,7 +201,8 @@ impl Redial {
         }
     }
 
-    /// Dials the failed members that are due. Those that failed earlier never delay a later one.
+    /// Dials the failed members that are due. Those that failed earlier never delay a later one. In the turn
+    /// after one was found again, the latest are dialled regardless of their backoff.
     fn dial_failed(&mut self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
         let is_follow_up = core::mem::take(&mut self.has_found_member);
         let departed = members.table().departed(Duration::ZERO, cx.now);
@@ -218,7 +213,7 @@ impl Redial {
             let backoff = BACKOFFS.iter().find(|it| age >= it.0).map_or(1, |it| it.1);
             let period = backoff.max(1 + (rank / GROUP_SIZE) as u64);
             let is_due = (u64::from(self.turn) + rank as u64).is_multiple_of(period);
-            if is_due || is_follow_up && rank < FOLLOW_UP_DIALS {
+            if is_due || is_follow_up && rank < MAX_ROUTINE_DIALS {
                 let role = identify::role(Purpose::Reconnect, record, cx);
                 streams.redial(role, record.profile.addr, cx);
             }

@@ -18,6 +18,7 @@ use core::net::IpAddr;
 use serf_derive::Saved;
 
 use super::Transport;
+use super::streams::connect_timeout;
 use crate::action::{StreamId, StreamInput};
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::timers::Timer;
@@ -27,17 +28,11 @@ use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::Wire;
 
-/// Tunnels at once. Each takes a file descriptor.
-const MAX_TUNNELS: usize = 64;
-
 /// Bytes that may wait for a tunnel to open.
 const MAX_WAITING: usize = 32 << 10;
 
 /// Bytes in both directions after which a tunnel is replaced. This bounds the backlog in the driver.
 const MAX_WRITTEN: usize = 1 << 20;
-
-/// Probe intervals within which a tunnel must open.
-const CONNECT_PROBES: u32 = 2;
 
 /// The open tunnels, oldest first.
 pub(super) type Tunnels = SortedMap<StreamId, Tunnel>;
@@ -179,16 +174,18 @@ impl Transport {
         waiting: Option<Vec<u8>>,
         cx: &mut Cx,
     ) {
-        if self.tunnels.len() >= MAX_TUNNELS.min(cx.params.max_inbound_streams / 2)
+        // Each takes a file descriptor.
+        if self.tunnels.len() >= cx.params.max_inbound_streams / 2
             && let Some((oldest, _)) = self.tunnels.pop_first()
         {
             close(oldest, cx);
             cx.counters.evicted_tunnels += 1;
         }
-        let mut lifetime = cx.params.stream_timeout;
-        if waiting.is_some() {
-            lifetime = lifetime.min(cx.params.probe_interval * CONNECT_PROBES);
-        }
+        let lifetime = if waiting.is_some() {
+            connect_timeout(cx)
+        } else {
+            cx.params.stream_timeout
+        };
         let tunnel = Tunnel {
             peer: Arc::clone(peer),
             role,
