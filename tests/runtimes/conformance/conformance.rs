@@ -147,11 +147,10 @@ macro_rules! conformance {
             #[test]
             $(#[$meta])*
             fn $test() {
-                // An unoptimised executor copies its future many times on the stack, and would be
-                // compiled again for each type of future.
-                let test: ::std::pin::Pin<Box<dyn Future<Output = ()>>> =
-                    Box::pin($crate::$part::$test::<$runtime>());
-                <$runtime as $crate::Runtime>::run(test);
+                use $crate::runtimes::Chosen;
+
+                Chosen::set::<$runtime>();
+                <Chosen as $crate::Runtime>::run($crate::$part::$test::<Chosen>());
             }
         )*
     };

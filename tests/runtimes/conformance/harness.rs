@@ -1,5 +1,6 @@
 //! Helpers for the tests of all adapters: runtimes, addresses, settings and timeouts.
 
+use std::any::type_name;
 use std::io::ErrorKind::AddrInUse;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,6 +14,12 @@ pub use crate::net::loopback;
 
 /// The interface to a runtime that tests need.
 pub trait Runtime: 'static {
+    /// Returns a name that no other runtime has.
+    #[must_use]
+    fn name() -> &'static str {
+        type_name::<Self>()
+    }
+
     /// Runs a test to its end.
     fn run(test: impl Future<Output = ()> + 'static);
 

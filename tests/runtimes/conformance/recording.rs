@@ -2,7 +2,6 @@
 
 #![allow(missing_docs, reason = "the names of the tests say it")]
 
-use std::any::type_name;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -59,11 +58,7 @@ impl Killed {
     fn start<R: Runtime>(journal: &Path, seed: &Handle) -> Self {
         let mut command = Command::new(env::current_exe().unwrap());
         let seed = seed.advertise_addr().to_string();
-        let values = [
-            type_name::<R>().as_ref(),
-            journal.as_os_str(),
-            seed.as_ref(),
-        ];
+        let values = [R::name().as_ref(), journal.as_os_str(), seed.as_ref()];
         command
             .args(["--ignored", "a_node_that_is_recorded_until_it_is_killed"])
             .envs(KILLED.into_iter().zip(values))
@@ -89,7 +84,7 @@ impl Drop for Killed {
 /// The node "c" of [`a_recorded_cluster_with_a_killed_node_does_the_same_again`].
 pub async fn a_node_that_is_recorded_until_it_is_killed<R: Runtime>() {
     let [runtime, journal, seed] = KILLED.map(|name| env::var(name).unwrap_or_default());
-    if runtime != type_name::<R>() {
+    if runtime != R::name() {
         return;
     }
     R::skip(2);

@@ -3,6 +3,7 @@
 //! If a runtime can count its tasks, [`Runtime::run`] also checks that none remains after the test
 //! has dropped its nodes.
 
+mod chosen;
 #[cfg(unix)]
 mod compio;
 #[cfg(all(feature = "glommio", target_os = "linux"))]
@@ -15,6 +16,7 @@ pub(crate) mod turmoil;
 
 use std::time::{Duration, Instant};
 
+pub use chosen::Chosen;
 pub use mixed::Mixed;
 pub use simulator::Simulator;
 pub use smol::Smol;
