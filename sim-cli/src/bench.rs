@@ -10,10 +10,9 @@ mod load;
 mod membership;
 mod repair;
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 use serde_json::json;
+use serf_core::sorted::SortedMap;
 use serf_sim::scenario::{Cluster, Report, quantile};
 use serf_sim_report::table::percentile;
 use serf_sim_report::table::{TOO_FEW, counted, seconds, table};
@@ -172,7 +171,7 @@ struct Row {
     #[serde(skip_serializing_if = "Option::is_none")]
     beside: Option<String>,
     /// Keyed by name, such as `p50`.
-    percentiles: BTreeMap<&'static str, f64>,
+    percentiles: SortedMap<&'static str, f64>,
     seconds: Vec<f64>,
     failed: usize,
 }

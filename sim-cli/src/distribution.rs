@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serf_core::sorted::SharedSort;
 use serf_sim::scenario::{Report, TAIL, quantile};
 use serf_sim_report::table::{rank, resolves};
 
@@ -254,7 +255,7 @@ impl Numbers {
             (name.as_str(), all.padded(self.seeds))
         });
         let mut named = Vec::from_iter(of.chain(faults));
-        named.sort_by_key(|it| rank(it.0));
+        named.shared_sort_by_key(|it| rank(it.0));
         named
     }
 

@@ -142,7 +142,7 @@ fn run_seeds(args: &Args, scenarios: &Scenarios, subject: Subject) -> Result<Res
         errln!("stopped early: {ran} of {} seeds run", results.wanted);
         // An exhausted budget is a success, provided that at least one seed finished.
         if interrupt::requested() || ran == 0 {
-            results.unfinished.extend(shard.parts());
+            results.unfinished.extend(shard.parts().iter().copied());
             results.drop_finished();
         }
     }

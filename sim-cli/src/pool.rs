@@ -1,13 +1,13 @@
 //! Runs simulations in parallel.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{OnceLock, mpsc};
+use std::sync::{Mutex, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
+use serf_core::sorted::SortedMap;
 use serf_sim::chronicle::Chain;
 use serf_sim::scenario::{Report, Trial, Wrong};
 
@@ -106,6 +106,31 @@ pub(crate) fn spread_with<R: Send>(
     run: impl Fn(u64, &Stop<'_>) -> Option<R> + Sync,
     mut take: impl FnMut(&ProgressBar, u64, R),
 ) -> bool {
+    // The results wait here, so that the threads and their channel are compiled only once.
+    let results = Mutex::new(SortedMap::new());
+    let results = || results.lock().expect("nothing panics under this lock");
+    let run = |nth, stop: &Stop<'_>| {
+        let Some(result) = run(nth, stop) else {
+            return false;
+        };
+        results().insert(nth, result);
+        true
+    };
+    let mut take = |nth| {
+        let result = results().remove(&nth).expect("the job is complete");
+        take(bar, nth, result);
+    };
+    schedule(bar, count, limits, &run, &mut take)
+}
+
+/// Runs jobs on threads, and calls `take` in order for each that `run` has completed.
+fn schedule(
+    bar: &ProgressBar,
+    count: u64,
+    limits: Limits,
+    run: &(dyn Fn(u64, &Stop<'_>) -> bool + Sync),
+    take: &mut dyn FnMut(u64),
+) -> bool {
     interrupt::watch();
     let next = AtomicU64::new(0);
     let taken = AtomicU64::new(0);
@@ -126,7 +151,7 @@ pub(crate) fn spread_with<R: Send>(
             }
             // A job that panics must not leave the others waiting for its result.
             let result = catch_unwind(AssertUnwindSafe(|| run(nth, &stop)));
-            over.fetch_or(!matches!(result, Ok(Some(_))), Ordering::Relaxed);
+            over.fetch_or(!matches!(result, Ok(true)), Ordering::Relaxed);
             let result = result.unwrap_or_else(|panic| resume_unwind(panic));
             if results.send((nth, result)).is_err() {
                 return;
@@ -146,14 +171,14 @@ pub(crate) fn spread_with<R: Send>(
             }
         }
         drop(sender);
-        let mut take = |nth, result: Option<R>| {
-            if let Some(result) = result {
+        let mut take = |nth, is_complete: bool| {
+            if is_complete {
                 complete += 1;
-                take(bar, nth, result);
+                take(nth);
             }
         };
         // Reorder the results, so that the output is deterministic.
-        let mut early = BTreeMap::new();
+        let mut early = SortedMap::new();
         let mut next = 0;
         for (nth, result) in reports {
             bar.inc(1);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serf_core::sorted::SharedSort;
 use serf_sim::scenario::{Report, Times, Trial};
 use serf_sim::{Latency, Link};
 use serf_sim_report::chart::plot::{Plot, Point};
@@ -147,7 +148,7 @@ fn jobs(args: &Args) -> Result<Vec<Job>, BadInput> {
         ("cluster.joined".to_owned(), "true".to_owned()),
     ];
     let mut sizes = args.nodes_or(&[100, 1_000]).to_vec();
-    sizes.sort_unstable();
+    sizes.shared_sort();
     let mut jobs = Vec::new();
     for nodes in sizes {
         check_nodes(nodes)?;

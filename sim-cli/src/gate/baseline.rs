@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serf_core::sorted::SortedMap;
 
 use super::Subject;
 use crate::BadInput;
@@ -18,7 +19,7 @@ const FORMAT: u64 = 3;
 
 /// Statistics with at most one value per seed, by name. Lower is better.
 #[derive(Debug, Default)]
-pub(crate) struct Measurements(pub(super) BTreeMap<String, Series>);
+pub(crate) struct Measurements(pub(super) SortedMap<String, Series>);
 
 #[derive(Debug, Default)]
 pub(super) struct Series {
@@ -69,7 +70,7 @@ pub(super) struct Baseline {
     #[serde(default)]
     pub(super) version: Option<String>,
     pub(super) scenario: Option<Subject>,
-    pub(super) statistics: BTreeMap<String, Entry>,
+    pub(super) statistics: SortedMap<String, Entry>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -184,14 +185,14 @@ impl Baseline {
                 )));
             }
         };
-        let mut entries = baseline.statistics.values();
-        match entries.len() > 0 && entries.all(|it| it.seeds > 0) {
+        let entries = &baseline.statistics;
+        match !entries.is_empty() && entries.values().all(|it| it.seeds > 0) {
             true => Ok(baseline),
             false => Err(wrong("has no measurements".to_owned())),
         }
     }
 
-    fn of_first_format(mut statistics: BTreeMap<String, Entry>) -> Self {
+    fn of_first_format(mut statistics: SortedMap<String, Entry>) -> Self {
         // Every seed has a value for its traffic.
         let seeds = statistics.values().map(|it| it.seeds).max().unwrap_or(0);
         for entry in statistics.values_mut() {

@@ -1,7 +1,6 @@
 //! The report of `serf-sim postmortem`.
 
-use std::collections::BTreeSet;
-
+use serf_core::sorted::SortedSet;
 use serf_sim::postmortem::{Case, Condition, Postmortem};
 use serf_sim_report::chart::scale::Scale;
 use serf_sim_report::chart::svg::{rect, text, time_axis};
@@ -25,12 +24,12 @@ pub(super) fn html(
     gaps: &[String],
     reconstruction: Option<&Reconstruction>,
 ) -> String {
-    let names: BTreeSet<&str> = found
+    let names: SortedSet<&str> = found
         .witnesses()
         .iter()
         .map(|it| it.name.as_str())
         .collect();
-    let failed: BTreeSet<&str> = found.cases().iter().map(|it| it.member.as_str()).collect();
+    let failed: SortedSet<&str> = found.cases().iter().map(|it| it.member.as_str()).collect();
     let head = format!(
         "<header><h1>Postmortem</h1>\n<p class=\"about\">{} of {} members provided records. \
          {} marked as failed.</p>\n<p class=\"fine\">{}</p></header>\n",
@@ -39,7 +38,7 @@ pub(super) fn html(
             .witnesses()
             .iter()
             .flat_map(|it| &it.members)
-            .collect::<BTreeSet<_>>()
+            .collect::<SortedSet<_>>()
             .len(),
         match failed.len() {
             0 if !gaps.is_empty() => "It is unknown whether any was".to_owned(),
