@@ -10,6 +10,8 @@ use serf_tokio::{Handle, Stats, Stopped};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use crate::system::tasks;
+
 /// How often the node's statistics are read while it catches up.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -68,7 +70,7 @@ impl CatchUp {
             quiet: config.probe_timeout,
             without_join: config.probe_interval * PROBES_WITHOUT_JOIN,
         };
-        tokio::spawn(follow(node.clone(), timing, sender));
+        tasks::spawn(follow(node.clone(), timing, sender));
         Self { node, phase }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value};
+use serf_core::sorted::SharedSort;
 use zeroize::Zeroizing;
 
 use super::merge::{Merge, config};
@@ -224,7 +225,7 @@ pub(super) fn files(path: &Path) -> Result<Vec<PathBuf>, ConfigFileError> {
             files.push(file);
         }
     }
-    files.sort();
+    files.shared_sort();
     Ok(files)
 }
 

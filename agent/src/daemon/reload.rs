@@ -8,6 +8,7 @@ use super::{preflight, supervisor};
 use crate::agent::publish::state::configure_state;
 use crate::rpc::protocol::ReloadResponse;
 use crate::server::rpc::ReloadReply;
+use crate::system::tasks;
 
 impl Started {
     /// Applies the settings that can change at run time. The outcome goes to the console and `reply`.
@@ -19,7 +20,7 @@ impl Started {
             Ok(new) => {
                 let published = self.apply(new).await;
                 // Publishing waits for broadcasts, which must not delay signals.
-                tokio::spawn(async move { reply(Ok(published.await)) });
+                tasks::spawn(async move { reply(Ok(published.await)) });
             }
             Err(text) => {
                 self.console

@@ -15,6 +15,7 @@ use crate::config::Join;
 use crate::diagnostics::demo::Demo;
 use crate::monitoring::printer::{self, STDERR};
 use crate::monitoring::telemetry;
+use crate::system::tasks;
 
 /// Runs an agent until it leaves, is stopped, or fails to start. With a demo, it prints no banner.
 pub(crate) async fn run(source: Source, demo: Option<Arc<Demo>>) -> Result<ExitCode, String> {
@@ -144,7 +145,7 @@ async fn join_all(
     console.status("Log data will now stream in as it occurs:\n");
     agent.log.release();
     supervisor::ready();
-    tokio::spawn(supervisor::watch(agent.handle.clone()));
+    tasks::spawn(supervisor::watch(agent.handle.clone()));
     if joiner.follow().await.is_ok() {
         std::future::pending().await
     }

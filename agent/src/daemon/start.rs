@@ -28,7 +28,7 @@ use crate::monitoring::syslog::Syslog;
 use crate::monitoring::telemetry::{self, Sinks, StateUsage};
 use crate::rpc::stream::socket_path;
 use crate::server::rpc::{self, Listener};
-use crate::system::secrets;
+use crate::system::{secrets, tasks};
 
 /// An agent whose parts all run.
 pub(super) struct Started {
@@ -76,13 +76,13 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let settings = &loaded.settings;
     let discovery = &loaded.discovery;
     let agent = Arc::new(agent);
-    let events = tokio::spawn(events::follow(Arc::clone(&agent), node_events, checkpoints));
+    let events = tasks::spawn(events::follow(Arc::clone(&agent), node_events, checkpoints));
     agent.recover_rollout().await;
     Arc::clone(&agent.announcer).start().await;
     let mut templates = Templates::new(Arc::clone(&agent.telemetry));
     templates.follow(agent.catalogue(), discovery.templates.clone());
     spawn_watchers(&agent, settings);
-    tokio::spawn(returned_keys::watch(Arc::clone(&agent), stored_keys));
+    tasks::spawn(returned_keys::watch(Arc::clone(&agent), stored_keys));
     start_telemetry(&agent, settings).await;
     if let Some(discover) = settings.discover.clone() {
         mdns::start(Arc::clone(&agent), discover, settings.replay_on_join)
@@ -95,7 +95,7 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let rpc_addr = start_rpc(settings, &agent, request_reload, setup.subscribe()).await?;
     // Handlers start last, because they may use RPC.
     spawn_handlers(&agent);
-    tokio::spawn(requests::serve(Arc::clone(&agent)));
+    tasks::spawn(requests::serve(Arc::clone(&agent)));
     if let Some(addr) = &settings.http_addr {
         http::start(addr, &agent, discovery, demo).await?;
     }
@@ -130,23 +130,23 @@ async fn bind_address(settings: &Settings, console: Console) -> Result<String, S
 
 /// Spawns the tasks that watch the node and its host.
 fn spawn_watchers(agent: &Arc<Agent>, settings: &Settings) {
-    tokio::spawn(address::watch(Arc::clone(agent)));
-    tokio::spawn(audit::watch(Arc::clone(agent)));
-    tokio::spawn(conditions::watch(Arc::clone(agent)));
-    tokio::spawn(deletions::watch(Arc::clone(agent)));
-    tokio::spawn(dissemination::watch(Arc::clone(agent)));
-    tokio::spawn(Arc::clone(&agent.reporter).watch());
-    tokio::spawn(pings::watch(Arc::clone(agent)));
-    tokio::spawn(symptoms::watch(Arc::clone(agent), &settings.protocol));
+    tasks::spawn(address::watch(Arc::clone(agent)));
+    tasks::spawn(audit::watch(Arc::clone(agent)));
+    tasks::spawn(conditions::watch(Arc::clone(agent)));
+    tasks::spawn(deletions::watch(Arc::clone(agent)));
+    tasks::spawn(dissemination::watch(Arc::clone(agent)));
+    tasks::spawn(Arc::clone(&agent.reporter).watch());
+    tasks::spawn(pings::watch(Arc::clone(agent)));
+    tasks::spawn(symptoms::watch(Arc::clone(agent), &settings.protocol));
     if settings.snapshot.is_some() {
-        tokio::spawn(storage::watch(Arc::clone(agent)));
+        tasks::spawn(storage::watch(Arc::clone(agent)));
     }
     if settings.keyring.is_some() || settings.keyring_file.is_some() {
-        tokio::spawn(key_age::follow_primary(Arc::clone(agent)));
-        tokio::spawn(key_age::watch(Arc::clone(agent)));
-        tokio::spawn(owner::follow_keys(Arc::clone(agent)));
+        tasks::spawn(key_age::follow_primary(Arc::clone(agent)));
+        tasks::spawn(key_age::watch(Arc::clone(agent)));
+        tasks::spawn(owner::follow_keys(Arc::clone(agent)));
     }
-    tokio::spawn(reaper::run());
+    tasks::spawn(reaper::run());
 }
 
 async fn start_telemetry(agent: &Arc<Agent>, settings: &Settings) {
@@ -164,7 +164,7 @@ async fn start_telemetry(agent: &Arc<Agent>, settings: &Settings) {
             host: host_name(),
         };
         let agent = Arc::clone(agent);
-        tokio::spawn(telemetry::push(
+        tasks::spawn(telemetry::push(
             agent.handle.clone(),
             move |node| agent.read(node),
             sinks,
@@ -182,7 +182,7 @@ fn spawn_handlers(agent: &Agent) {
         catch_up: agent.catch_up().clone(),
     };
     let handlers = handlers.run(gate, telemetry, node, Arc::clone(&agent.responders));
-    tokio::spawn(handlers);
+    tasks::spawn(handlers);
 }
 
 async fn start_dns(settings: &dns::Settings, agent: &Agent) -> Result<(), String> {
@@ -209,7 +209,7 @@ async fn start_rpc(
     let rpc_addr = shown_addr(&settings.rpc_addr, listener.local_addr());
     let reached = local_addr(&rpc_addr, listener.local_addr());
     agent.handlers.set_rpc_addr(reached);
-    tokio::spawn(rpc::serve(
+    tasks::spawn(rpc::serve(
         listener,
         Arc::clone(agent),
         request_reload,

@@ -15,7 +15,7 @@ use super::invocation;
 pub(super) use super::invocation::Local;
 use super::output::Tail;
 use crate::handler::event::AgentEvent;
-use crate::system::secrets;
+use crate::system::{secrets, tasks};
 
 /// How long a handler may take before the log warns.
 const SLOW: Duration = Duration::from_secs(1);
@@ -150,7 +150,7 @@ pub(super) async fn execute(
     let stdin = child.stdin.take();
     let input = invocation::input(event);
     // A handler need not read its input, and one that does may print before it reads on.
-    let feeding = tokio::spawn(async move {
+    let feeding = tasks::spawn(async move {
         if let Some(mut stdin) = stdin {
             let _ = stdin.write_all(&input).await;
         }
@@ -177,7 +177,7 @@ pub(super) async fn execute(
             () = &mut ending => {}
             () = timeout => {
                 // A background process must be able to print without blocking or getting an error.
-                tokio::spawn(async move { tokio::io::copy(&mut read, &mut tokio::io::sink()).await });
+                tasks::spawn(async move { tokio::io::copy(&mut read, &mut tokio::io::sink()).await });
                 break;
             }
         }

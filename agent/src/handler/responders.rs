@@ -2,16 +2,17 @@
 //!
 //! The requester would otherwise wait for its whole timeout.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use serf_core::QueryKey;
+use serf_core::sorted::{SortedMap, SortedSet};
 use serf_tokio::{Handle, NoAnswer};
 use tokio::time::Instant;
 
 use super::EventFilter;
 use super::event::AgentEvent;
 use crate::system::sync::lock;
+use crate::system::tasks;
 
 /// The limit on queries that wait for clients. Beyond it, the oldest is left to its timeout.
 const MAX_OFFERED: usize = 1024;
@@ -27,14 +28,14 @@ pub(crate) struct Responders {
 struct State {
     last_client: u64,
     /// The filters of each stream, by client and sequence number.
-    streams: BTreeMap<(u64, u64), Vec<EventFilter>>,
-    offered: BTreeMap<QueryKey, Offer>,
+    streams: SortedMap<(u64, u64), Vec<EventFilter>>,
+    offered: SortedMap<QueryKey, Offer>,
 }
 
 /// A query that clients have received.
 #[derive(Debug)]
 struct Offer {
-    clients: BTreeSet<u64>,
+    clients: SortedSet<u64>,
     /// The reason to decline with; `None` while a handler may still answer.
     why: Option<NoAnswer>,
     deadline: Option<Instant>,
@@ -65,7 +66,7 @@ impl Responders {
         let mut state = lock(&self.state);
         let streams = state.streams.iter();
         let matching = streams.filter(|(_, filters)| filters.iter().any(|it| it.passes(event)));
-        let clients: BTreeSet<_> = matching.map(|((client, _), _)| *client).collect();
+        let clients: SortedSet<_> = matching.map(|((client, _), _)| *client).collect();
         if clients.is_empty() {
             return self.decline(query.key, why);
         }
@@ -99,7 +100,7 @@ impl Responders {
         if let Some(why) = why {
             // In the background, because a stopping node takes no calls until it has its checkpoint.
             let node = self.node.clone();
-            tokio::spawn(async move { node.decline(query, why).await });
+            tasks::spawn(async move { node.decline(query, why).await });
         }
     }
 }

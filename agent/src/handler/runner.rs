@@ -2,10 +2,11 @@
 
 mod step;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use serf_core::sorted::{SharedSort, SortedMap, SortedSet};
 use serf_tokio::files::{Checkpoint, Store, Transaction};
 use serf_tokio::{Handle, NoAnswer, Tags};
 use tokio::sync::watch;
@@ -21,7 +22,7 @@ use super::selection::{Selection, Waiting};
 use crate::handler::event::AgentEvent;
 use crate::monitoring::telemetry::{HandlerStats, Telemetry};
 use crate::system::sync::lock;
-use crate::system::{secrets, store};
+use crate::system::{secrets, store, tasks};
 use crate::text;
 
 /// How long handlers may take.
@@ -49,15 +50,15 @@ struct State {
     timeouts: Timeouts,
     local: Local,
     /// Jobs that are marked as started, but whose process waits for the commit.
-    starting: BTreeMap<Arc<str>, Job>,
+    starting: SortedMap<Arc<str>, Job>,
     /// The commands whose process runs.
-    running: BTreeSet<Arc<str>>,
+    running: SortedSet<Arc<str>>,
     /// A command runs while it holds its lock, because the step of a roll-out bypasses the queue.
-    turns: BTreeMap<Arc<str>, Arc<tokio::sync::Mutex<()>>>,
+    turns: SortedMap<Arc<str>, Arc<tokio::sync::Mutex<()>>>,
     /// Whether no job may start.
     paused: bool,
     /// The queries in progress to which a handler's response was too large.
-    too_large: BTreeSet<u64>,
+    too_large: SortedSet<u64>,
     /// Whether user events are left in the store for the next run.
     deferring: bool,
     deferred: usize,
@@ -79,11 +80,11 @@ impl Handlers {
                 tags,
                 ..Local::default()
             },
-            starting: BTreeMap::new(),
-            running: BTreeSet::new(),
-            turns: BTreeMap::new(),
+            starting: SortedMap::new(),
+            running: SortedSet::new(),
+            turns: SortedMap::new(),
             paused: false,
-            too_large: BTreeSet::new(),
+            too_large: SortedSet::new(),
             deferring: false,
             deferred: 0,
         };
@@ -141,7 +142,7 @@ impl Handlers {
     }
 
     /// Returns the statistics of each command, by its text without secrets.
-    pub(crate) fn stats(&self) -> BTreeMap<Arc<str>, HandlerStats> {
+    pub(crate) fn stats(&self) -> SortedMap<Arc<str>, HandlerStats> {
         let stats = self.lock().queue.stats().into_iter();
         stats
             .map(|(command, stats)| (secrets::redact(&command).into(), stats))
@@ -182,7 +183,7 @@ impl Handlers {
             .waiting()
             .filter(|job| selection.includes(job))
             .collect();
-        jobs.sort_by_key(|job| job.order);
+        jobs.shared_sort_by_key(|job| job.order);
         jobs.into_iter().map(Waiting::from).collect()
     }
 
@@ -245,7 +246,7 @@ impl Handlers {
                     let node = node.clone();
                     let clients = Arc::clone(&clients);
                     let gate = Arc::clone(&gate);
-                    tokio::spawn(async move {
+                    tasks::spawn(async move {
                         if let Some(why) = this.invoke(&job, &gate, &telemetry, &node).await
                             && let AgentEvent::Query(query, _) = &*job.event
                         {
@@ -269,7 +270,7 @@ impl Handlers {
     }
 
     /// Returns the commands that are running.
-    pub(crate) fn running(&self) -> BTreeSet<Arc<str>> {
+    pub(crate) fn running(&self) -> SortedSet<Arc<str>> {
         self.lock().running.clone()
     }
 
@@ -292,7 +293,7 @@ impl Handlers {
         };
         let _ = tokio::time::timeout(limit, idle).await;
         self.update(|state, transaction| {
-            let mut left = state.queue.schedule.remove_except(&BTreeSet::new());
+            let mut left = state.queue.schedule.remove_except(&SortedSet::new());
             for job in std::mem::take(&mut state.starting).into_values() {
                 job.save_waiting(transaction);
                 left.push(job);

@@ -22,6 +22,7 @@ use super::frame::{FrameReader, Limits};
 use super::protocol::{self as msg, command};
 use super::stream::{Sink, Source};
 use crate::system::sync::lock;
+use crate::system::tasks;
 
 /// Records of one subscription that may wait to be taken; later ones are lost.
 const SUBSCRIPTION_CAPACITY: usize = 512;
@@ -275,7 +276,7 @@ impl Client {
             .map_err(ConnectError::Dial)?;
         let (read, half) = stream.split();
         let waiting = Arc::new(Mutex::new(Some(HashMap::new())));
-        let reader = tokio::spawn(read_responses(read, Arc::clone(&waiting)));
+        let reader = tasks::spawn(read_responses(read, Arc::clone(&waiting)));
         let client = Self {
             writer: tokio::sync::Mutex::new(Writer { half, last_seq: 0 }),
             waiting,

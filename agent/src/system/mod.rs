@@ -2,6 +2,7 @@
 //!
 //! - `shell`: child processes with a timeout
 //! - `worker`, `sync`: the threads of the node and the servers, and locks
+//! - `tasks`: starting tasks
 //! - `connection_limit`: a bound on open connections
 //! - `secrets`: keeping keys and tokens out of all output
 //! - `store`: the file that outlasts a restart
@@ -11,4 +12,5 @@ pub(crate) mod secrets;
 pub(crate) mod shell;
 pub(crate) mod store;
 pub(crate) mod sync;
+pub(crate) mod tasks;
 pub(crate) mod worker;

@@ -12,6 +12,8 @@ use tokio::net::unix::pipe;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
+use crate::system::tasks;
+
 const SHELL: &str = "/bin/sh";
 
 /// How many bytes of a failed command's output are reported. The cause usually comes first.
@@ -126,7 +128,7 @@ async fn finish(
     }
     let _ = timeout(DRAIN_TIMEOUT, read(&mut output, &mut message, MAX_MESSAGE)).await;
     // A process that stays in the background must neither block nor fail when it prints.
-    tokio::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
+    tasks::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
     describe(ended, limit, &message)
 }
 

@@ -3,15 +3,17 @@
 //! Every agent announces the service `_serf_CLUSTER._tcp.local.` with its node name and address,
 //! and joins the agents that announce it too. This is compatible with HashiCorp's agents.
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use mdns_sd::{IfKind, Receiver, ResolvedService, ServiceDaemon, ServiceEvent, ServiceInfo};
 
+use serf_core::sorted::{SharedSort, SortedSet};
+
 use crate::agent::{Agent, describe_join_error};
 use crate::config::Discover;
+use crate::system::tasks;
 
 /// How long to wait for more agents before joining those that were found.
 const QUIET: Duration = Duration::from_millis(100);
@@ -46,7 +48,7 @@ pub(crate) fn start(
     let service = format!("_serf_{}._tcp.local.", discover.cluster);
     let found = daemon.browse(&service)?;
     daemon.register(announcement(&agent, &discover.cluster, &service)?)?;
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         tokio::select! {
             () = follow(&agent, &found, replay) => {}
             () = agent.handle.stopped() => {}
@@ -81,7 +83,7 @@ fn announcement(
 /// Joins discovered agents in groups.
 async fn follow(agent: &Agent, found: &Receiver<ServiceEvent>, replay: bool) {
     let own = agent.handle.advertise_addr();
-    let mut seen = BTreeSet::from([own]);
+    let mut seen = SortedSet::from_iter([own]);
     let mut waiting: Vec<String> = Vec::new();
     loop {
         let quiet = async {
@@ -133,6 +135,6 @@ fn address(service: &ResolvedService) -> Option<SocketAddr> {
             IpAddr::V6(ip) => !ip.is_unicast_link_local(),
         })
         .collect();
-    ips.sort();
+    ips.shared_sort();
     Some(SocketAddr::new(*ips.first()?, service.port))
 }

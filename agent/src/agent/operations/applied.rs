@@ -4,11 +4,11 @@
 //! version and its templates are up to date, or shortly before the round ends. Embedded nodes only
 //! acknowledge the query, and agents that do not know it are not asked.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serf_core::sorted::SortedMap;
 use serf_core::{Member, Name, Query, QueryParams, Status, Wire};
 use serf_tokio::{Answer, CallError, Handle, Stopped};
 use tokio::sync::{Semaphore, mpsc};
@@ -19,6 +19,7 @@ use super::audience::Audience;
 use crate::agent::Agent;
 use crate::cluster::catalogue::RECORD_PREFIX;
 use crate::rpc::protocol::DrainResponse;
+use crate::system::tasks;
 use crate::text::list;
 
 pub(in crate::agent) const QUERY_NAME: &str = "serf:applied";
@@ -88,7 +89,7 @@ pub(in crate::agent) async fn wait(
 ) -> Result<DrainResponse, WaitError> {
     let deadline = Instant::now() + limit;
     let mut round_end = Instant::now();
-    let mut progress = BTreeMap::new();
+    let mut progress = SortedMap::new();
     loop {
         let mut pending = Vec::new();
         let mut unsupported = Vec::new();
@@ -146,7 +147,7 @@ async fn ask(
     audience: &Audience,
     pending: &[Name],
     params: QueryParams,
-    progress: &mut BTreeMap<Name, Progress>,
+    progress: &mut SortedMap<Name, Progress>,
 ) -> Result<(), CallError> {
     let version = Version::of(&handle.local().await?, handle).await?;
     let payload = serde_json::to_vec(&version).expect("plain data has a JSON form");
@@ -189,7 +190,7 @@ async fn ask(
 /// Responds to a query named [`QUERY_NAME`] in the background. It changes nothing, so it needs no
 /// signature.
 pub(in crate::agent) fn respond(agent: Arc<Agent>, query: Query) {
-    tokio::spawn(async move {
+    tasks::spawn(async move {
         let delay = (query.timeout / 2).min(MAX_RESPONSE_DELAY);
         let permit = RESPONDERS.try_acquire();
         let applied =

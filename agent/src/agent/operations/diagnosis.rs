@@ -11,6 +11,7 @@ use crate::agent::health::UNWELL;
 use crate::diagnostics::reachability::{Effort, LocalView, survey};
 use crate::rpc::protocol::ReachabilityResponse;
 use crate::system::sync::lock;
+use crate::system::tasks;
 
 /// How long clients that only read get the last result: a minimum, and a time for each member.
 const MIN_REUSE: Duration = Duration::from_secs(4);
@@ -53,7 +54,7 @@ impl Agent {
         }
         let agent = Arc::clone(self);
         // In a task, so that a client cannot cause another survey by hanging up.
-        let surveying = tokio::spawn(async move {
+        let surveying = tasks::spawn(async move {
             let diagnosis = agent.survey(Effort::Observe).await?;
             let members: u64 = diagnosis.groups.iter().map(|group| group.members).sum();
             let reuse = REUSE_PER_MEMBER * u32::try_from(members).unwrap_or(u32::MAX);

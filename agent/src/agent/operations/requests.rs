@@ -9,6 +9,7 @@ use tokio::sync::Semaphore;
 use super::rollout;
 use crate::agent::Agent;
 use crate::handler::failure;
+use crate::system::tasks;
 
 /// The requests that are answered at once. Further ones wait in the node's queue.
 const MAX_IN_PROGRESS: usize = 64;
@@ -27,7 +28,7 @@ pub(crate) fn serve(agent: Arc<Agent>) -> impl Future<Output = ()> {
             if let Ok(Event::Request(request)) = event {
                 let permit = Arc::clone(&permits).acquire_owned().await;
                 let agent = Arc::clone(&agent);
-                tokio::spawn(async move {
+                tasks::spawn(async move {
                     answer(&agent, &request).await;
                     drop(permit);
                 });

@@ -1,10 +1,10 @@
 //! Publishes the operator's tags and this agent's services, which share the node's metadata.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serf_core::sorted::SortedSet;
 use serf_core::tags::encode;
 use serf_core::{NodeState, Tags};
 use serf_tokio::files::{FileError, save_tags};
@@ -22,6 +22,7 @@ use crate::discovery::service::{
 };
 use crate::monitoring::telemetry::Reading;
 use crate::rpc::protocol::{DrainResponse, RegisterServiceResponse};
+use crate::system::tasks;
 use crate::text::refusal;
 
 /// How long an operator's change of tags waits for its broadcast. The tags are set either way.
@@ -81,7 +82,7 @@ impl Announcer {
     pub(crate) async fn start(self: Arc<Self>) {
         let mut changes = self.services.changes();
         self.sync_or_log().await;
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             while changes.changed().await.is_ok() {
                 self.sync_or_log().await;
                 sleep(CHECK_WINDOW).await;
@@ -188,7 +189,7 @@ impl Announcer {
             return Err(ServiceError::Protocol);
         }
         let (services, mut warnings) = service::parse(json)?;
-        let ids: BTreeSet<_> = services.iter().map(|it| it.instance.id.clone()).collect();
+        let ids: SortedSet<_> = services.iter().map(|it| it.instance.id.clone()).collect();
         let own = self.tags.lock().await;
         let mut instances = self.instances();
         instances.retain(|it| !ids.contains(&it.id));

@@ -28,6 +28,7 @@ use serf_tokio::{Handle, Stopped};
 use tokio::sync::{oneshot, watch};
 
 use crate::cluster::catch_up::CatchUp;
+use crate::system::tasks;
 pub(crate) use damping::STABLE_AFTER;
 pub(crate) use doubt::Policy;
 pub(crate) use events::LastEvent;
@@ -96,7 +97,7 @@ impl Catalogue {
             let (sender, snapshots) = watch::channel(Arc::default());
             let handle = self.handle.clone();
             let inbox = Arc::clone(&self.inbox);
-            tokio::spawn(update::run(
+            tasks::spawn(update::run(
                 handle,
                 inbox,
                 self.policy,

@@ -2,15 +2,16 @@
 
 mod network;
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use serf_core::sorted::SortedMap;
 use serf_core::{Config, Event, Tags, tags};
 use serf_tokio::{Events, Handle, Options};
 use tokio::sync::Mutex;
 
 use crate::diagnostics::reachability::{QUERY_NAME, Reporter};
+use crate::system::tasks;
 use network::{Link, Network};
 
 /// The nodes, with their zone, role and service.
@@ -32,7 +33,7 @@ pub(crate) struct Demo {
     pub(crate) token: String,
     /// The address of the agent that shows them.
     agent: SocketAddr,
-    nodes: Mutex<BTreeMap<&'static str, Node>>,
+    nodes: Mutex<SortedMap<&'static str, Node>>,
     network: Arc<Network>,
 }
 
@@ -51,7 +52,7 @@ impl Demo {
     /// # Errors
     /// Returns a message for the operator.
     pub(crate) async fn start(agent: SocketAddr, token: String) -> Result<Self, String> {
-        let mut nodes = BTreeMap::new();
+        let mut nodes = SortedMap::new();
         let network = Arc::<Network>::default();
         for (name, zone, role, service) in NODES {
             let tags = tags::of([("zone", zone), ("role", role), service]);
@@ -116,7 +117,7 @@ impl Demo {
 }
 
 fn find<'n>(
-    nodes: &'n mut BTreeMap<&'static str, Node>,
+    nodes: &'n mut SortedMap<&'static str, Node>,
     name: &str,
 ) -> Result<&'n mut Node, String> {
     let known = || NODES.map(|(name, ..)| name).join(", ");
@@ -131,7 +132,7 @@ async fn bind(name: &str, addr: SocketAddr, tags: &Tags, link: Link) -> Result<H
         .tags(tags.clone());
     let bound = serf_tokio::bind_over(options, link).await;
     let (handle, events) = bound.map_err(|error| format!("Cannot start {name}: {error}"))?;
-    tokio::spawn(report_paths(Reporter::new(handle.clone()), events));
+    tasks::spawn(report_paths(Reporter::new(handle.clone()), events));
     Ok(handle)
 }
 

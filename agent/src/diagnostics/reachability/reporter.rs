@@ -1,11 +1,11 @@
 //! Keeps track of one member's broken paths, and reports them to the agents that ask.
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use serf_core::sorted::{SharedSort, SortedMap};
 use serf_core::{Event, Member, MemberEventKind, Name, PeerPath, Query, Status};
 use serf_tokio::{Handle, Stopped};
 use tokio::net::TcpStream;
@@ -17,6 +17,7 @@ use super::report::{BrokenPath, MAX_OTHER_KEYS, MAX_PATHS, Report, Udp};
 use super::tcp::TcpPaths;
 use super::{is_recent_release, keys};
 use crate::system::sync::lock;
+use crate::system::tasks;
 
 pub(crate) const QUERY_NAME: &str = "serf:paths";
 
@@ -55,7 +56,7 @@ pub(crate) struct Reporter {
     node: Handle,
     tcp: Mutex<TcpPaths>,
     /// When each member last sent something that could not be decrypted.
-    undecryptable: Mutex<BTreeMap<Name, Instant>>,
+    undecryptable: Mutex<SortedMap<Name, Instant>>,
     /// Held during a round of connections.
     dialling: tokio::sync::Mutex<()>,
     responders: Semaphore,
@@ -95,7 +96,7 @@ impl Reporter {
     pub(crate) fn note(self: &Arc<Self>, event: &Event) {
         match event {
             Event::Undecryptable { from, .. } => {
-                tokio::spawn(Arc::clone(self).note_undecryptable(*from));
+                tasks::spawn(Arc::clone(self).note_undecryptable(*from));
             }
             Event::Member(change) if change.kind != MemberEventKind::Failed => {
                 lock(&self.undecryptable).remove(change.member.name());
@@ -136,7 +137,7 @@ impl Reporter {
 
     /// Responds to the query in the background.
     pub(crate) fn respond(self: Arc<Self>, query: Query) {
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             let Ok(_permit) = self.responders.try_acquire() else {
                 return Ok(());
             };
@@ -163,7 +164,7 @@ impl Reporter {
 
     /// Returns a sample of the broken paths, with those to live peers first.
     pub(super) async fn report(&self, members: &[Member]) -> Result<Report, Stopped> {
-        let mut broken: BTreeMap<Name, BrokenPath> = BTreeMap::new();
+        let mut broken: SortedMap<Name, BrokenPath> = SortedMap::new();
         for detour in self.node.reachability().await?.detours {
             let udp = match detour.path {
                 PeerPath::Relay(relay) => Udp::Via(relay.to_string()),
@@ -186,7 +187,7 @@ impl Reporter {
         let mut paths: Vec<_> = broken.into_values().collect();
         fastrand::shuffle(&mut paths);
         // Only a few of many detours have been dialled, and a small sample would miss those.
-        paths.sort_by_key(|path| match (&path.udp, path.lacks_tcp) {
+        paths.shared_sort_by_key(|path| match (&path.udp, path.lacks_tcp) {
             (Udp::Via(_), true) => 0,
             (Udp::Failed, _) => 2,
             _ => 1,
@@ -223,9 +224,9 @@ impl Reporter {
 
     /// Returns the peers that should accept a connection, and their addresses. Those with a detour come
     /// first, and the order is otherwise random.
-    async fn candidates(&self) -> Result<(Vec<Name>, BTreeMap<Name, SocketAddr>), Stopped> {
+    async fn candidates(&self) -> Result<(Vec<Name>, SortedMap<Name, SocketAddr>), Stopped> {
         let detours = self.node.reachability().await?.detours;
-        let mut addrs = BTreeMap::new();
+        let mut addrs = SortedMap::new();
         for member in self.node.members().await? {
             let is_well = member.status() == Status::Alive && !member.suspected();
             if is_well && member.name() != self.node.name() && is_recent_release(&member) {

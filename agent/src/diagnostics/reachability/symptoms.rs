@@ -3,11 +3,12 @@
 //! A member takes part in every exchange of its own, and in few of any other member's. So its own probes show a bad
 //! link far more clearly than its peers' do, and they cost nothing more.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serf_core::Counters;
+use serf_core::sorted::{SharedSort, SortedMap};
 
 /// How far back the meter looks, and how recent a symptom must be, in probe intervals.
 const WINDOW: u32 = 120;
@@ -191,7 +192,7 @@ impl Meter {
     /// Returns whether the unexplained misses add up to at least a half in enough periods, one of which is recent.
     fn has_lasting_loss(&self, now: Duration) -> bool {
         let period = (self.pace.interval * PERIOD).as_nanos().max(1);
-        let mut sums: BTreeMap<u128, f64> = BTreeMap::new();
+        let mut sums: SortedMap<u128, f64> = SortedMap::new();
         for sample in &self.samples {
             let index = (now - sample.at).as_nanos() / period;
             *sums.entry(index).or_default() += sample.excess();
@@ -214,7 +215,7 @@ impl Meter {
         let samples = self.samples.iter();
         let recent = samples.filter(|it| now - it.at <= self.pace.interval * RECENT * 2);
         let mut times = Vec::from_iter(recent.filter_map(|it| it.round_trip));
-        times.sort_unstable();
+        times.shared_sort();
         // Most probes of a slow member are slow, and only a few of any other's.
         let quartile = *times.get(times.len() / 4)?;
         (times.len() >= MIN_PERIODS && quartile >= self.pace.slow() / 2).then_some(quartile)

@@ -1,7 +1,6 @@
 //! Writes a scenario as TOML. Names and tags are remote input, so each is escaped for its place.
 
-use std::collections::BTreeSet;
-
+use serf_core::sorted::SortedSet;
 use serf_core::{Coordinate, Tags, Versions};
 
 use super::{Setup, settings};
@@ -35,7 +34,7 @@ pub(super) struct Member {
 
 /// The members that are seeds.
 pub(super) enum Seeds {
-    Named(BTreeSet<String>),
+    Named(SortedSet<String>),
     First(usize),
 }
 

@@ -30,7 +30,7 @@ use crate::cluster::catalogue::{Catalogue, Snapshot, Snapshots, Trust, Usage, ve
 use crate::cluster::distance::{DISTANCE_LIFETIME, DistanceCache, Distances};
 use crate::monitoring::telemetry::DnsCounters;
 use crate::system::connection_limit::ConnectionLimit;
-use crate::system::worker;
+use crate::system::{tasks, worker};
 use answer::{Transport, answer};
 use message::Query;
 use udp::Route;
@@ -157,7 +157,7 @@ impl Server {
             .measured
             .is_none_or(|at| at.elapsed() > DISTANCE_LIFETIME)
         {
-            let _ = timeout(DISTANCE_WAIT, tokio::spawn(Arc::clone(self).measure())).await;
+            let _ = timeout(DISTANCE_WAIT, tasks::spawn(Arc::clone(self).measure())).await;
             cache.measured = Some(Instant::now());
         }
         let zone = self.zone(&mut cache, &snapshot);
@@ -203,7 +203,7 @@ impl Server {
             } else if let Ok(permit) = Arc::clone(&waiting).try_acquire_owned() {
                 let (server, socket) = (Arc::clone(&self), Arc::clone(&socket));
                 let query = query.to_vec();
-                tokio::spawn(async move {
+                tasks::spawn(async move {
                     server.reply(&socket, &query, lookup, route).await;
                     drop(permit);
                 });
@@ -237,7 +237,7 @@ impl Server {
             };
             let permit = self.connections.acquire().await;
             let server = Arc::clone(&self);
-            tokio::spawn(async move {
+            tasks::spawn(async move {
                 let _ = server.serve_connection(stream).await;
                 drop(permit);
             });

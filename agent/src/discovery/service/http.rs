@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use super::failure::{Failure, within};
 use super::tls::{self, Tls};
+use crate::system::tasks;
 
 const MAX_REDIRECTS: usize = 10;
 const MAX_HEAD_BYTES: usize = 256 << 10;
@@ -245,7 +246,7 @@ async fn exchange(
         let length = header("content-length").and_then(|it| it.parse().ok());
         let length = length.unwrap_or(u64::MAX).min(MAX_BODY_BYTES);
         let mut body = stream.take(length.saturating_sub((received.len() - size) as u64));
-        tokio::spawn(timeout(BODY_TIMEOUT, async move {
+        tasks::spawn(timeout(BODY_TIMEOUT, async move {
             async_io::copy(&mut body, &mut async_io::sink()).await?;
             body.into_inner().shutdown().await
         }));

@@ -22,6 +22,7 @@ use super::heartbeats::Heartbeats;
 use crate::cluster::catalogue::Instance;
 use crate::monitoring::telemetry::{self, Reading};
 use crate::system::sync::lock;
+use crate::system::tasks;
 
 /// How long the agent's start waits for first results. A slower check continues in the background.
 const STARTUP_WAIT: Duration = Duration::from_secs(5);
@@ -147,7 +148,7 @@ impl Services {
         for index in 0..entry.health.len() {
             let service = Arc::clone(&entry.service);
             let heartbeats = entry.heartbeats.subscribe();
-            tokio::spawn(Arc::clone(self).run_check(service, index, heartbeats));
+            tasks::spawn(Arc::clone(self).run_check(service, index, heartbeats));
         }
         match old {
             Some(old) => *old = entry,

@@ -20,15 +20,16 @@ mod task;
 mod tests;
 mod verify;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use serf_core::sorted::SortedMap;
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::cluster::catalogue::{Catalogue, Snapshot};
 use crate::monitoring::telemetry::Telemetry;
+use crate::system::tasks;
 use error::Error;
 use file::Destination;
 pub(crate) use source::read;
@@ -60,7 +61,7 @@ pub(crate) struct Templates {
     turn: Arc<Mutex<()>>,
     /// Dropping it ends the tasks once they have finished their current update.
     running: watch::Sender<()>,
-    tasks: BTreeMap<PathBuf, JoinHandle<Destination>>,
+    tasks: SortedMap<PathBuf, JoinHandle<Destination>>,
 }
 
 impl Templates {
@@ -69,7 +70,7 @@ impl Templates {
             telemetry,
             turn: Arc::default(),
             running: watch::Sender::new(()),
-            tasks: BTreeMap::new(),
+            tasks: SortedMap::new(),
         }
     }
 
@@ -110,7 +111,7 @@ impl Templates {
                 task.run().await;
                 task.destination
             };
-            self.tasks.insert(path, tokio::spawn(run));
+            self.tasks.insert(path, tasks::spawn(run));
         }
         catalogue.pin_events(sources);
     }

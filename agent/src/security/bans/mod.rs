@@ -16,7 +16,7 @@ use serf_tokio::{CallError, Handle, States, Stopped};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::system::store;
+use crate::system::{store, tasks};
 use list::BanList;
 
 pub(crate) const STATE_KEY: &str = "_serf/bans";
@@ -66,7 +66,7 @@ impl Bans {
             let stored = BanList::from_entries(&store.load(TABLE));
             self.adopt(&mut *self.list.lock().await, stored).await;
         }
-        tokio::spawn(Arc::clone(self).follow());
+        tasks::spawn(Arc::clone(self).follow());
     }
 
     /// Returns true if the event's sender is banned. Shortly after a restart, it first waits for bans.

@@ -22,6 +22,7 @@ use super::probes::HEALTH_PATHS;
 use super::routes::{REACHABILITY, Server, answer};
 use crate::agent::reports::audit::Client;
 use crate::system::connection_limit::ConnectionLimit;
+use crate::system::tasks;
 
 /// How long a request may wait for its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
@@ -41,7 +42,7 @@ pub(super) async fn accept(listener: TcpListener, server: Arc<Server>) {
         match listener.accept().await {
             Ok((stream, peer)) => {
                 let permit = server.limits.connections.acquire().await;
-                tokio::spawn(serve(
+                tasks::spawn(serve(
                     stream,
                     Client::new("HTTP", peer),
                     Arc::clone(&server),

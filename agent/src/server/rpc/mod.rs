@@ -27,6 +27,7 @@ use crate::agent::Agent;
 use crate::diagnostics::scenario::Setup;
 use crate::rpc::protocol::ReloadResponse;
 use crate::system::connection_limit::ConnectionLimit;
+use crate::system::tasks;
 use connection::Connection;
 pub(crate) use listener::Listener;
 pub(crate) use query::{ask, declined, silent};
@@ -90,7 +91,7 @@ pub(crate) async fn serve(
         };
         server.agent.telemetry.count("agent.ipc.accept");
         let connection = Connection::new(stream, peer, Arc::clone(&server));
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             connection.run().await;
             drop(place);
         });

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::system::sync::lock;
+use crate::system::tasks;
 
 /// After the first line, at most one is logged in this time.
 const PERIOD: Duration = Duration::from_secs(10);
@@ -27,7 +28,7 @@ impl Strangers {
         *unlogged = Some(0);
         tracing::warn!(target: "agent.ipc", "Closed client {peer}: {reason}");
         let this = self.clone();
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             tokio::time::sleep(PERIOD).await;
             let unlogged = lock(&this.0).take();
             if let Some(more @ 1..) = unlogged {

@@ -13,8 +13,8 @@ use super::plan::validate;
 use super::turn;
 use crate::agent::Agent;
 use crate::security::signing::{Kind, Message};
-use crate::system::store;
 use crate::system::sync::lock;
+use crate::system::{store, tasks};
 
 /// Has the ledger under the node's name, so that a host from a machine image does not take over another's.
 const TABLE: &str = "rollouts";
@@ -69,7 +69,7 @@ impl Agent {
                     Ok(false) => {}
                     Ok(true) => {
                         tracing::info!(target: "agent", "Audit: member {from} starts this host's turn in the roll-out {id}");
-                        tokio::spawn(turn::take(Arc::clone(self), id.clone()));
+                        tasks::spawn(turn::take(Arc::clone(self), id.clone()));
                     }
                 }
                 self.next_status(&id, seen).await

@@ -1,7 +1,6 @@
 //! Reports a roll-out's progress to the client that has asked for it.
 
-use std::collections::BTreeMap;
-
+use serf_core::sorted::SortedMap;
 use tokio::sync::mpsc;
 
 use super::messages::{Stage, Status};
@@ -100,7 +99,7 @@ fn describe(host: &Host) -> RolloutHost {
 
 /// Counts the hosts at each stage, and names those that need attention.
 pub(super) fn tally(hosts: &[Host]) -> String {
-    let mut by_stage: BTreeMap<&str, Vec<&String>> = BTreeMap::new();
+    let mut by_stage: SortedMap<&str, Vec<&String>> = SortedMap::new();
     for host in hosts {
         let names = by_stage.entry(host.status.stage.as_str()).or_default();
         names.push(&host.name);

@@ -3,10 +3,10 @@
 //! A host whose step may have done harm stays drained, with the cause as the drain's reason and a warning in
 //! `/healthz`. The next turn that succeeds there ends that drain. An operator's drain is never touched.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serf_core::sorted::SortedSet;
 use serf_core::{LamportTime, message};
 use tokio::time::{Instant, sleep};
 
@@ -17,6 +17,7 @@ use super::view::{self, DRAIN_PREFIX, Sight, View};
 use crate::agent::Agent;
 use crate::discovery::service::WHOLE_HOST;
 use crate::handler::event::AgentEvent;
+use crate::system::tasks;
 use crate::text;
 
 /// How often a host looks at the catalogue or at its checks while it waits for them.
@@ -59,7 +60,7 @@ impl Agent {
             turn.drain(IN_PROGRESS).await;
         }
         if status.stage == Stage::Checking {
-            tokio::spawn(async move { turn.check().await });
+            tasks::spawn(async move { turn.check().await });
         } else {
             turn.fail(status.stage, status.detail).await;
         }
@@ -120,7 +121,7 @@ impl Turn {
             sleep(POLL_INTERVAL * 5).await;
         }
         let instances = self.agent.announcer.instances().into_iter();
-        self.record.services = BTreeSet::from_iter(instances.map(|it| it.service))
+        self.record.services = SortedSet::from_iter(instances.map(|it| it.service))
             .into_iter()
             .collect();
         if options.drain && !own.offered.is_empty() {

@@ -22,6 +22,7 @@ use zeroize::Zeroizing;
 use crate::config::Settings;
 use crate::rpc::protocol::RotateKeyResponse;
 use crate::system::sync::lock;
+use crate::system::tasks;
 use crate::text::refusal;
 use roster::{Absence, Roster};
 pub(in crate::agent) use survey::QUERY_NAME;
@@ -60,7 +61,7 @@ impl Rotation {
             failure: Mutex::default(),
         });
         if saves_keys {
-            tokio::spawn(Arc::clone(&rotation).expire());
+            tasks::spawn(Arc::clone(&rotation).expire());
         }
         rotation
     }
@@ -88,7 +89,7 @@ impl Rotation {
     /// Responds to a query named [`QUERY_NAME`] in the background. It changes nothing, so it needs no
     /// signature.
     pub(in crate::agent) fn respond(self: Arc<Self>, query: Query) {
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             if let Ok(_permit) = RESPONDERS.try_acquire()
                 && let Ok(absence) = self.absence().await
             {

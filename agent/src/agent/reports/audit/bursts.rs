@@ -1,12 +1,13 @@
 //! Turns many changes of one kind into one line of the audit trail.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use serf_core::sorted::SortedMap;
 use tokio::time::{Instant, sleep};
 
 use crate::system::sync::lock;
+use crate::system::tasks;
 
 /// Up to this many changes at once get a line each.
 const MAX_SEPARATE: usize = 8;
@@ -18,7 +19,7 @@ const LONGEST: Duration = Duration::from_secs(30);
 /// The words before the count, and the noun after it.
 type Subject = (String, &'static str);
 
-type Open = Mutex<BTreeMap<Subject, Burst>>;
+type Open = Mutex<SortedMap<Subject, Burst>>;
 
 /// The bursts in progress. Dropping the last clone logs them.
 #[derive(Debug, Clone, Default)]
@@ -75,7 +76,7 @@ impl Bursts {
         let subject = (action.to_owned(), noun);
         let mut open = lock(&self.0);
         let burst = open.entry(subject.clone()).or_insert_with(|| {
-            tokio::spawn(close(Arc::downgrade(&self.0), subject.clone()));
+            tasks::spawn(close(Arc::downgrade(&self.0), subject.clone()));
             Burst {
                 subject,
                 count: 0,

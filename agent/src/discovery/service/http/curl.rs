@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::{BODY_TIMEOUT, Head, HttpProbe, Url, exchange};
 use crate::discovery::service::failure::{self, Failure};
+use crate::system::tasks;
 
 const FLAGS: &str = "silent\nshow-error\ninclude\nno-buffer\nhttp1.1\ngloboff\npath-as-is\n";
 
@@ -38,7 +39,7 @@ pub(super) async fn send(
     let head = exchange(join(stdout, sink()), String::new()).await;
     let ended = timeout(BODY_TIMEOUT, curl.wait_with_output());
     if head.is_ok() {
-        tokio::spawn(ended);
+        tasks::spawn(ended);
         return head;
     }
     let output = ended.await.map_err(io::Error::from)??;

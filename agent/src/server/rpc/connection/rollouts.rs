@@ -6,6 +6,7 @@ use tokio::sync::mpsc;
 
 use super::{Connection, Replied, refused};
 use crate::rpc::protocol::{self as msg, rollout};
+use crate::system::tasks;
 
 /// The records that may wait for the client, before the roll-out does.
 const RECORDS_KEPT: usize = 256;
@@ -28,7 +29,7 @@ impl Connection {
         self.subscribe(|output, mut stop| async move {
             let (sender, mut records) = mpsc::channel(RECORDS_KEPT);
             // In a task of its own, so that it ends in good order when the client goes.
-            tokio::spawn(agent.roll_out(request, sender));
+            tasks::spawn(agent.roll_out(request, sender));
             loop {
                 let record = tokio::select! {
                     record = records.recv() => record,
