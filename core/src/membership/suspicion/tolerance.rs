@@ -19,9 +19,14 @@ const LEAD_PROBES: u32 = 4;
 const REFUSAL_PROBES: u32 = 2;
 
 impl Members {
+    /// Returns the timeout of a suspicion that enough peers confirm.
+    pub(super) fn shortest_suspicion(&self, cx: &Cx) -> Duration {
+        suspicion_timeouts(&cx.params, Scale::of(self.table.live())).0
+    }
+
     /// Returns the age of a suspicion from which the verdict of a peer with this node's settings may end it.
     pub(super) fn regular_age(&self, cx: &Cx) -> Duration {
-        let (shortest, _) = suspicion_timeouts(&cx.params, Scale::of(self.table.live()));
+        let shortest = self.shortest_suspicion(cx);
         if cx.params.suspicion_max_mult > 0 {
             // The timeout depends on the size of the cluster, on which nodes need not agree.
             return shortest / 2;
@@ -67,10 +72,12 @@ impl Members {
         let verdict = self.verdict_on(slot);
         if self.is_current(verdict)
             && self.suspicions.get(slot).is_none()
-            && !self.is_verifying(verdict)
             && self.may_fail_early(slot, cx)
         {
-            self.verify(alloc::vec![verdict], cx.name.clone(), cx);
+            self.rounds.drop_deferred(verdict);
+            if !self.is_verifying(verdict) {
+                self.verify(alloc::vec![verdict], cx.name.clone(), cx);
+            }
         }
     }
 }

@@ -4,8 +4,8 @@
 //! round before the timeout. No node trusts that: each pings the suspect itself, and marks it as failed if it
 //! stays silent. It therefore does not matter who sent the verdict, with which settings, or how long ago.
 //!
-//! A verdict that is not accepted is simply dropped. If the member has failed after all, another verdict
-//! or repair follows.
+//! A verdict that comes too early waits, unless there are many suspects. It is then dropped, and if the member has failed after all,
+//! another verdict or repair follows.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -48,7 +48,7 @@ struct Round {
     unpinged: Vec<Verdict>,
     second_ping: Option<Instant>,
     end: Instant,
-    /// Whether its members lag, so that it only waits, and then begins again.
+    /// Whether its members lag or its verdict was early, so that it only waits, and then begins again.
     is_deferred: bool,
 }
 
@@ -72,6 +72,13 @@ impl Rounds {
     pub(crate) fn first_deadline(&self) -> Option<Instant> {
         let next = |it: &Round| it.second_ping.unwrap_or(it.end);
         self.0.iter().map(next).min()
+    }
+
+    /// Drops a verdict if it only waits.
+    pub(super) fn drop_deferred(&mut self, verdict: Verdict) {
+        for round in self.0.iter_mut().filter(|round| round.is_deferred) {
+            round.unpinged.retain(|it| *it != verdict);
+        }
     }
 
     /// Drops the verdicts on the members that `is_dropped` selects.
@@ -179,16 +186,30 @@ impl Members {
         let mut unpinged: Vec<_> = premature.collect();
         unpinged.retain(|verdict| !self.is_verifying(*verdict));
         if !unpinged.is_empty() && self.has_few_suspects() && !cx.is_in_outage() {
-            self.rounds.0.push_back(Round {
-                by: by.clone(),
-                pinged: Vec::new(),
-                unpinged,
-                second_ping: None,
-                end: cx.now + cx.params.probe_timeout,
-                is_deferred: true,
-            });
-            self.watch_suspicions(cx);
+            self.defer_round(unpinged, by, cx.params.probe_timeout, cx);
         }
+    }
+
+    /// Keeps an early verdict that no refused connection explains, until this node's own minimum timeout has passed. Its
+    /// sender has shorter settings, so the suspicion began early too, and a later verdict must not end it any sooner.
+    fn defer_hasty(&mut self, verdict: Verdict, terms: &Terms, cx: &mut Cx) {
+        if self.has_few_suspects() && !self.has_refused(verdict.slot, cx) {
+            let passed = self.table.age(verdict.slot, cx.now) + round_time(&cx.params);
+            let rest = self.shortest_suspicion(cx).saturating_sub(passed);
+            self.defer_round(alloc::vec![verdict], &terms.by, rest, cx);
+        }
+    }
+
+    fn defer_round(&mut self, verdicts: Vec<Verdict>, by: &Name, wait: Duration, cx: &mut Cx) {
+        self.rounds.0.push_back(Round {
+            by: by.clone(),
+            pinged: Vec::new(),
+            unpinged: verdicts,
+            second_ping: None,
+            end: cx.now + wait,
+            is_deferred: true,
+        });
+        self.watch_suspicions(cx);
     }
 
     /// The second ping covers a lost packet, and a process that restarted at the last moment.
@@ -215,6 +236,7 @@ impl Members {
         let Verdict { slot, incarnation } = verdict;
         let is_early = self.table.age(slot, cx.now) < terms.regular_age;
         if is_early && !self.may_fail_early(slot, cx) {
+            self.defer_hasty(verdict, terms, cx);
             return Change::None;
         }
         let cause = Cause::Declared {
