@@ -182,6 +182,9 @@ impl Members {
             return;
         }
         self.check_for_outage(cx);
+        if self.has_few_suspects() {
+            self.defer_hasty(verdicts, by, cx);
+        }
         let premature = verdicts.extract_if(.., |verdict| self.is_premature(verdict.slot, cx));
         let mut unpinged: Vec<_> = premature.collect();
         unpinged.retain(|verdict| !self.is_verifying(*verdict));
@@ -190,14 +193,18 @@ impl Members {
         }
     }
 
-    /// Keeps an early verdict that no refused connection explains, until this node's own minimum timeout has passed. Its
-    /// sender has shorter settings, so the suspicion began early too, and a later verdict must not end it any sooner.
-    fn defer_hasty(&mut self, verdict: Verdict, terms: &Terms, cx: &mut Cx) {
-        if self.has_few_suspects() && !self.has_refused(verdict.slot, cx) {
-            let passed = self.table.age(verdict.slot, cx.now) + round_time(&cx.params);
-            let rest = self.shortest_suspicion(cx).saturating_sub(passed);
-            self.defer_round(alloc::vec![verdict], &terms.by, rest, cx);
-        }
+    /// Takes out the early verdicts that no refused connection explains, until this node's own minimum timeout has passed.
+    /// Their sender has shorter settings, so the suspicion began early too, and a later verdict must not end it any sooner.
+    fn defer_hasty(&mut self, verdicts: &mut Vec<Verdict>, by: &Name, cx: &mut Cx) {
+        let (regular, shortest) = (self.regular_age(cx), self.shortest_suspicion(cx));
+        verdicts.retain(|&verdict| {
+            let age_after_round = self.table.age(verdict.slot, cx.now) + round_time(&cx.params);
+            let is_hasty = age_after_round < regular && !self.has_refused(verdict.slot, cx);
+            if is_hasty && !self.is_verifying(verdict) {
+                self.defer_round(alloc::vec![verdict], by, shortest - age_after_round, cx);
+            }
+            !is_hasty
+        });
     }
 
     fn defer_round(&mut self, verdicts: Vec<Verdict>, by: &Name, wait: Duration, cx: &mut Cx) {
@@ -236,7 +243,6 @@ impl Members {
         let Verdict { slot, incarnation } = verdict;
         let is_early = self.table.age(slot, cx.now) < terms.regular_age;
         if is_early && !self.may_fail_early(slot, cx) {
-            self.defer_hasty(verdict, terms, cx);
             return Change::None;
         }
         let cause = Cause::Declared {
