@@ -11,6 +11,9 @@ macro_rules! conformance {
     };
     ($runtime:ty, simulated) => {
         $crate::conformance!(@portable $runtime, ());
+        $crate::conformance!(@each $runtime, (), requests:
+            a_message_is_accepted_as_soon_as_there_is_room
+        );
     };
     ($runtime:ty, needs $needs:tt) => {
         $crate::conformance!(@portable $runtime, $needs);
@@ -114,6 +117,7 @@ macro_rules! conformance {
             a_request_ends_when_its_server_restarts
             a_request_ends_when_its_subscription_is_dropped
             each_request_goes_to_one_of_the_subscribers_that_share_them
+            a_subscriber_that_is_stuck_gets_no_request_while_another_waits
         );
         $crate::conformance!(@each $runtime, $needs, portable:
             sleeps_and_timeouts_follow_the_nodes_clock

@@ -128,6 +128,21 @@ pub async fn messages_that_no_subscriber_selects_block_no_request<R: Runtime>() 
     reply.unwrap();
 }
 
+/// Only for simulators, because a real node on another thread may be in the middle of a turn.
+pub async fn a_message_is_accepted_as_soon_as_there_is_room<R: Runtime>() {
+    let (server, _, client) = pair::<R>(unrepeating).await;
+    for _ in 0..16 {
+        within::<R, _>("the burst", burst(&client, "server", b"hint", 64)).await;
+    }
+    // Lets the last acks arrive, since any input would make the server look for room.
+    R::sleep(10 * BRIEF).await;
+    let mut messages = server.subscribe([EventFilter::Messages]);
+    let hint = within::<R, _>("a message should wait", messages.next()).await;
+    assert!(matches!(hint, Some(Ok(Event::Message { .. }))), "{hint:?}");
+    let sent = within::<R, _>("the receipt", client.send("server", b"hint")).await;
+    sent.unwrap();
+}
+
 pub async fn a_leave_first_delivers_its_replies<R: Runtime>() {
     const SIZE: usize = 4 << 20;
     let (server, mut requests, client) = pair::<R>(|name| leaving(name, LONG)).await;
@@ -192,5 +207,20 @@ pub async fn each_request_goes_to_one_of_the_subscribers_that_share_them<R: Runt
             let (reply, ()) = zip(client.request("server", &payload, LONG), serve).await;
             assert_eq!(*reply.unwrap(), payload);
         }
+    }
+}
+
+pub async fn a_subscriber_that_is_stuck_gets_no_request_while_another_waits<R: Runtime>() {
+    let (server, _, client) = pair::<R>(patient).await;
+    let shared = server.subscribe_shared([EventFilter::Requests], Sharing::in_turn(2));
+    let [_stuck, mut working] = shared.try_into().unwrap();
+    for _ in 0..4 {
+        let serve = async {
+            let request = next_request::<R>(&mut working).await;
+            server.reply(&request, b"").await.unwrap();
+        };
+        // The subscriber waits before the request is sent.
+        let ((), reply) = zip(serve, client.request("server", b"", LONG)).await;
+        reply.unwrap();
     }
 }

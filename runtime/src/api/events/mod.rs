@@ -40,10 +40,11 @@ pub(crate) const AGENT_REQUEST_PREFIX: &[u8] = b"\xff\x00serf-agent\x00\x9d\xc1\
 ///
 /// Direct messages are never dropped. While any subscriber has 1,024 unread ones (or the event
 /// capacity, if larger) or 64 MiB of them, the node accepts no more, so drop a subscription that you
-/// do not read. While no subscription selects messages, as many wait for the next one that does.
+/// do not read. Subscribers that [share](crate::Handle::subscribe_shared) a subscription add up their room. While no
+/// subscription selects messages, as many wait for the next one that does.
 ///
-/// Requests have the same limits, separately, and are dropped when they expire. While the oldest has waited for half
-/// of its timeout, the newest comes first. Once requests expire unread, the node also refuses those that would wait
+/// Each subscriber has the same limits for requests, which are dropped when they expire. While the oldest has waited for
+/// half of its timeout, the newest comes first. Once requests expire unread, the node also refuses those that would wait
 /// longer than their timeout. Dropping a subscription refuses the requests that no other has received.
 ///
 /// This type also implements [`Stream`](futures_core::Stream).
@@ -79,11 +80,16 @@ impl Events {
             return Poll::Ready(None);
         };
         let next = queue.pop(now);
-        if next.is_some() || closed {
-            return Poll::Ready(next);
+        if next.is_none() && !closed {
+            queue.waker = Some(cx.waker().clone());
+            return Poll::Pending;
         }
-        queue.waker = Some(cx.waker().clone());
-        Poll::Pending
+        if matches!(next, Some(Ok(Event::Message { .. }))) && mem::take(&mut queues.awaits_room) {
+            let driver = queues.driver.clone();
+            drop(queues);
+            driver.into_iter().for_each(Waker::wake);
+        }
+        Poll::Ready(next)
     }
 }
 
@@ -119,8 +125,10 @@ struct Queues {
     unclaimed: Queue,
     /// The requests whose last subscriber was dropped before it read them.
     orphans: Vec<Request>,
-    /// Wakes the driver when there are orphans.
+    /// Wakes the driver when there are orphans, or when there may be room for messages again.
     driver: Option<Waker>,
+    /// Whether the node refuses messages. A simulated one gets its next input before its driver looks again.
+    awaits_room: bool,
     /// The time of the driver's last wake-up. A subscriber may be on a thread that cannot read the node's clock.
     now: Instant,
     /// Whether the node takes the requests of agents instead of those of applications.
@@ -159,7 +167,7 @@ impl Queues {
         }
         self.orphans
             .extend(requests.filter_map(|entry| entry.item.into_orphan()));
-        if !self.orphans.is_empty() {
+        if !self.orphans.is_empty() || mem::take(&mut self.awaits_room) {
             wakers.extend(self.driver.clone());
         }
     }
@@ -207,7 +215,7 @@ impl Subscriptions {
         (0..subscribers).map(subscriber).collect()
     }
 
-    /// Sets how a subscriber that is dropped wakes the driver.
+    /// Sets how a subscriber wakes the driver.
     pub(crate) fn wake_driver_with(&self, waker: Waker) {
         lock(&self.0).driver = Some(waker);
     }

@@ -5,7 +5,9 @@ use std::task::Waker;
 
 use serf_core::{Event, Instant, MessageIntake, Request};
 
+use super::queue::are_full_of_messages;
 use super::requests::Unread;
+use super::subscription::Subscription;
 use super::{AGENT_REQUEST_PREFIX, EventFilter, Shared};
 use crate::threads::lock;
 
@@ -161,13 +163,16 @@ impl Publisher {
     /// only hold a slot that the sender needs for its requests.
     pub(crate) fn message_intake(&self) -> MessageIntake {
         let mut queues = lock(&self.shared);
-        if queues.unclaimed.is_full_of_messages(self.capacity) {
+        let is_full = |it: &Subscription| it.is_full_of_messages(self.capacity);
+        let intake = if are_full_of_messages([&queues.unclaimed], self.capacity) {
             MessageIntake::Closed
-        } else if queues.all().any(|it| it.is_full_of_messages(self.capacity)) {
+        } else if queues.subscriptions.values().any(is_full) {
             MessageIntake::Paused
         } else {
             MessageIntake::Open
-        }
+        };
+        queues.awaits_room = intake != MessageIntake::Open;
+        intake
     }
 
     /// Ends a burst of simultaneous events.

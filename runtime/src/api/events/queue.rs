@@ -136,10 +136,6 @@ impl Queue {
         self.messages.len() + self.requests.backlog.len()
     }
 
-    pub(super) fn is_full_of_messages(&self, capacity: usize) -> bool {
-        is_full(self.messages.len(), self.message_bytes, capacity)
-    }
-
     pub(super) fn is_full_of_requests(&self, capacity: usize) -> bool {
         is_full(self.requests.backlog.len(), self.requests.bytes, capacity)
     }
@@ -154,6 +150,20 @@ impl Queue {
         let messages = self.messages.into_iter().map(|(_, event)| event);
         (messages, self.requests.backlog.into_entries())
     }
+}
+
+/// Returns `true` if the queues are full of messages on average.
+pub(super) fn are_full_of_messages<'a>(
+    queues: impl IntoIterator<Item = &'a Queue>,
+    capacity: usize,
+) -> bool {
+    let (mut count, mut messages, mut bytes) = (0, 0, 0);
+    for queue in queues {
+        count += 1;
+        messages += queue.messages.len();
+        bytes += queue.message_bytes;
+    }
+    count > 0 && is_full(messages / count, bytes / count, capacity)
 }
 
 fn is_full(count: usize, bytes: usize, capacity: usize) -> bool {

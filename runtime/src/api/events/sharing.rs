@@ -17,7 +17,9 @@ pub struct Sharing {
 }
 
 impl Sharing {
-    /// The subscribers take turns. One that has more unread than another is passed over.
+    /// The subscribers take turns. One is passed over if another has fewer unread, or has as many and is waiting in
+    /// [`next`](crate::Events::next) while this one is not. What a subscriber has been given stays with it until it is
+    /// dropped.
     ///
     /// # Panics
     /// Panics if `subscribers` is zero.

@@ -4,7 +4,7 @@ use std::task::Waker;
 
 use serf_core::{Event, Name};
 
-use super::queue::Queue;
+use super::queue::{self, Queue};
 use super::{EventFilter, Sharing};
 
 #[derive(Debug)]
@@ -43,6 +43,11 @@ impl Subscription {
         self.queues.iter_mut().flatten()
     }
 
+    /// The subscribers pool their room, because the node accepts a message before it is known whose it is.
+    pub(super) fn is_full_of_messages(&self, capacity: usize) -> bool {
+        queue::are_full_of_messages(self.queues.iter().flatten(), capacity)
+    }
+
     /// Returns the queue that gets a message or request.
     pub(super) fn choose(&mut self, from: &Name, payload: &[u8]) -> Option<&mut Queue> {
         let count = self.queues.len();
@@ -50,11 +55,14 @@ impl Subscription {
         let first = owner.unwrap_or(self.turn);
         let mut candidates = (first..first + count).filter_map(|position| {
             let index = position % count;
-            Some((index, self.queues[index].as_ref()?.unread_work()))
+            let queue = self.queues[index].as_ref()?;
+            // A subscriber that does not wait for an event is at work, perhaps for long.
+            let is_busy = queue.waker.is_none();
+            Some((index, (queue.unread_work(), is_busy)))
         });
         let (index, _) = match owner {
             Some(_) => candidates.next(),
-            None => candidates.min_by_key(|(_, unread)| *unread),
+            None => candidates.min_by_key(|(_, load)| *load),
         }?;
         self.turn = index + 1;
         self.queue(index)

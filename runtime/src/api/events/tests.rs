@@ -1,6 +1,9 @@
 //! Subscriptions without a node.
 
-use futures_lite::future::block_on;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Wake;
+
+use futures_lite::future::{block_on, poll_once};
 use serf_core::{LamportTime, MessageIntake, Name, Query, UserEvent};
 
 use super::*;
@@ -213,4 +216,81 @@ fn a_message_whose_key_panics_still_arrives() {
     drop(publisher);
     let all = Vec::from_iter(shared.into_iter().flat_map(drain));
     assert_eq!(all, [numbered(0)]);
+}
+
+#[test]
+fn subscribers_that_take_turns_pass_over_one_that_is_busy() {
+    let (mut publisher, subscriptions) = channel(8);
+    let shared = subscriptions.share(vec![EventFilter::Messages], Sharing::in_turn(2));
+    let [_busy, mut idle] = shared.try_into().unwrap();
+    for number in 0..4 {
+        assert_eq!(block_on(poll_once(idle.next())), None);
+        publisher.publish(numbered(number));
+        let next = block_on(poll_once(idle.next()));
+        assert_eq!(next, Some(Some(Ok(numbered(number)))));
+    }
+}
+
+#[test]
+fn subscribers_that_all_wait_take_turns() {
+    let (mut publisher, subscriptions) = channel(8);
+    let mut shared = subscriptions.share(vec![EventFilter::Messages], Sharing::in_turn(3));
+    for number in 0..6 {
+        for events in &mut shared {
+            assert_eq!(block_on(poll_once(events.next())), None);
+        }
+        publisher.publish(numbered(number));
+        let next = block_on(poll_once(shared[usize::from(number % 3)].next()));
+        assert_eq!(next, Some(Some(Ok(numbered(number)))));
+    }
+}
+
+#[test]
+fn a_subscriber_that_is_stuck_after_a_burst_leaves_room_for_the_others() {
+    let (mut publisher, subscriptions) = channel(8);
+    let shared = subscriptions.share(vec![EventFilter::Messages], Sharing::in_turn(2));
+    let [_stuck, mut working] = shared.try_into().unwrap();
+    for _ in 0..2 * 1024 {
+        publisher.publish(numbered(0));
+    }
+    assert_eq!(publisher.message_intake(), MessageIntake::Paused);
+    block_on(working.next());
+    assert_eq!(publisher.message_intake(), MessageIntake::Open);
+}
+
+#[test]
+fn the_messages_of_one_key_are_bounded_by_the_room_of_all_subscribers() {
+    let (mut publisher, subscriptions) = channel(8);
+    let _shared = subscriptions.share(vec![EventFilter::Messages], Sharing::by_key(2, |_, _| 0));
+    for _ in 0..2 * 1024 {
+        assert_eq!(publisher.message_intake(), MessageIntake::Open);
+        publisher.publish(numbered(0));
+    }
+    assert_eq!(publisher.message_intake(), MessageIntake::Paused);
+}
+
+#[derive(Default)]
+struct Wakes(AtomicUsize);
+
+impl Wake for Wakes {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn the_driver_is_woken_once_when_there_is_room_for_messages_again() {
+    let (mut publisher, subscriptions) = channel(8);
+    let wakes = Arc::<Wakes>::default();
+    subscriptions.wake_driver_with(Arc::clone(&wakes).into());
+    for _ in 0..1024 {
+        publisher.publish(numbered(0));
+    }
+    assert_eq!(publisher.message_intake(), MessageIntake::Closed);
+    let mut events = subscriptions.subscribe();
+    for _ in 0..2 {
+        block_on(events.next());
+        assert_eq!(wakes.0.load(Ordering::Relaxed), 1);
+    }
+    assert_eq!(publisher.message_intake(), MessageIntake::Open);
 }
