@@ -39,6 +39,9 @@
 //! core, and takes its share of the requests from [`Handle::subscribe_shared`]. When the node's executor is dropped, the
 //! node ends with [`EndError::Interrupted`].
 //!
+//! glommio leaks a task of [`spawn_local`](glommio::spawn_local) that is waiting when its executor ends. A subscriber in
+//! such a task would keep its share, so read it in the executor's main future, or in a task of [`Handle::spawn`].
+//!
 //! An executor can run any number of nodes. A task that does not yield stalls the nodes on its
 //! executor. The event loop runs in the task queue that called `bind`, so use a queue with
 //! [`Latency::Matters`](glommio::Latency) if other queues have long-running tasks.

@@ -117,7 +117,8 @@ impl Handle {
     }
 
     /// Replies to a request, without waiting for delivery. The requester takes the first reply, and
-    /// ignores a late one. A later [`leave`](Self::leave) delivers the reply first.
+    /// ignores a late one. A later [`leave`](Self::leave) delivers the reply first. Once a leave has announced the
+    /// departure, this still succeeds, but the requester no longer waits.
     ///
     /// ```no_run
     /// # async fn example(node: serf_runtime::Handle) {
@@ -132,9 +133,9 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// Fails if the payload is too large, the requester has failed or left, 512 replies to it are in flight,
-    /// or the node has stopped. A handle from an adapter's `attach` does not wait for the node's thread with a reply
-    /// of up to 64 KiB, so it reports only the first and the last of these.
+    /// Fails if the payload is too large, the requester has failed or left, 512 replies or 64 MiB of them are in
+    /// flight to it, or the node has stopped. A handle from an adapter's `attach` does not wait for the node's thread
+    /// with a reply of up to 64 KiB, so it reports only the first and the last of these.
     pub async fn reply(&self, request: &Request, payload: &[u8]) -> Result<(), CallError> {
         let bytes = payload.len();
         let request = request.clone();

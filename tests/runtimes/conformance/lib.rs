@@ -7,8 +7,8 @@
 //! The suite is in `membership`, `handles`, `embedding`, `state`, `messages`, `requests`, `addresses`, `layer`,
 //! `portable`, `trouble`, `recording` and `operating_system`; `harness`, `net`, `proxy` and `populous` are what its
 //! tests need. Beside this crate's library,
-//! `tests/runtimes/api.rs` checks that the adapters have one API, `benches/runtimes` measures what nodes
-//! cost on each, and `no_std/` is a program without the standard library.
+//! `adapters/api.rs` checks that the adapters have one API, `adapters/cores.rs` tests handles on other
+//! executors, and `benches/runtimes` measures what nodes cost on each.
 
 #![forbid(unsafe_code)]
 #![allow(clippy::unwrap_used)]
