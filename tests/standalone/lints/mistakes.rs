@@ -94,6 +94,20 @@ pub async fn names_and_files(path: &str) {
     let _ = tokio::fs::write(path, path).await;
 }
 
+pub fn paths(path: &std::path::Path) {
+    let _ = path.canonicalize();
+    let _ = path.exists();
+    let _ = path.is_dir();
+    let _ = path.is_file();
+    let _ = path.metadata();
+    let _ = path.read_dir();
+    let _ = path.try_exists();
+}
+
+pub fn exit() {
+    std::process::exit(0);
+}
+
 pub struct State {
     pub map: std::collections::HashMap<u8, u8>,
     pub set: std::collections::HashSet<u8>,
