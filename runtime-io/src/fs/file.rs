@@ -51,6 +51,12 @@ impl File {
         OpenOptions::new()
     }
 
+    /// Takes over a real file. On a simulated node, its use fails the run.
+    #[must_use]
+    pub fn from_std(file: std::fs::File) -> Self {
+        Self(Real(tokio::fs::File::from_std(file)))
+    }
+
     /// Returns the file's kind and size.
     pub async fn metadata(&self) -> io::Result<Metadata> {
         match &self.0 {

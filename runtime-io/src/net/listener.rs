@@ -25,6 +25,12 @@ impl TcpListener {
         }))
     }
 
+    /// Takes over a real listener, which must be non-blocking. On a simulated node this fails the run.
+    #[track_caller]
+    pub fn from_std(listener: std::net::TcpListener) -> io::Result<Self> {
+        Ok(Self(Real(tokio::net::TcpListener::from_std(listener)?)))
+    }
+
     /// Waits for a connection, and returns it with the peer's address. This method is cancel safe.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         match &self.0 {

@@ -36,6 +36,12 @@ impl TcpStream {
         Err(last_error.unwrap_or_else(no_address))
     }
 
+    /// Takes over a real stream, which must be non-blocking. On a simulated node this fails the run.
+    #[track_caller]
+    pub fn from_std(stream: std::net::TcpStream) -> io::Result<Self> {
+        Ok(Self(Real(tokio::net::TcpStream::from_std(stream)?)))
+    }
+
     /// Borrows the two directions, to use them at the same time.
     pub fn split(&mut self) -> (ReadHalf<'_>, WriteHalf<'_>) {
         match &mut self.0 {

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::BufMut;
 use tokio::io::ReadBuf;
@@ -27,6 +27,12 @@ impl UdpSocket {
         }))
     }
 
+    /// Takes over a real socket, which must be non-blocking. On a simulated node this fails the run.
+    #[track_caller]
+    pub fn from_std(socket: std::net::UdpSocket) -> io::Result<Self> {
+        Ok(Self(Real(tokio::net::UdpSocket::from_std(socket)?)))
+    }
+
     /// Sets the peer of [`send`](Self::send), and ignores the datagrams of all others.
     pub async fn connect<A: ToSocketAddrs>(&self, addr: A) -> io::Result<()> {
         let addrs = resolve(addr).await?;
@@ -41,7 +47,10 @@ impl UdpSocket {
         let target = *resolve(addr).await?.first().ok_or_else(no_address)?;
         match &self.0 {
             Real(socket) => socket.send_to(buf, target).await,
-            Simulated(socket) => socket.try_send_to(buf, target),
+            Simulated(socket) => {
+                socket.writable().await?;
+                socket.try_send_to(buf, target)
+            }
         }
     }
 
@@ -74,7 +83,10 @@ impl UdpSocket {
     pub fn poll_send(&self, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match &self.0 {
             Real(socket) => socket.poll_send(cx, buf),
-            Simulated(socket) => Poll::Ready(socket.try_send(buf)),
+            Simulated(socket) => {
+                ready!(socket.poll_send_ready(cx))?;
+                Poll::Ready(socket.try_send(buf))
+            }
         }
     }
 
@@ -87,7 +99,10 @@ impl UdpSocket {
     ) -> Poll<io::Result<usize>> {
         match &self.0 {
             Real(socket) => socket.poll_send_to(cx, buf, target),
-            Simulated(socket) => Poll::Ready(socket.try_send_to(buf, target)),
+            Simulated(socket) => {
+                ready!(socket.poll_send_ready(cx))?;
+                Poll::Ready(socket.try_send_to(buf, target))
+            }
         }
     }
 
@@ -124,6 +139,26 @@ impl UdpSocket {
     /// Like [`recv_from`](Self::recv_from), but fails with `WouldBlock` instead of waiting.
     pub fn try_recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         either!(&self.0, it => it.try_recv_from(buf))
+    }
+
+    /// Like [`try_recv`](Self::try_recv), but appends to a buffer.
+    pub fn try_recv_buf<B: BufMut>(&self, buf: &mut B) -> io::Result<usize> {
+        Ok(self.try_recv_buf_from(buf)?.0)
+    }
+
+    /// Like [`try_recv_from`](Self::try_recv_from), but appends to a buffer.
+    pub fn try_recv_buf_from<B: BufMut>(&self, buf: &mut B) -> io::Result<(usize, SocketAddr)> {
+        either!(&self.0, it => it.try_recv_buf_from(buf))
+    }
+
+    /// Polls whether a datagram may have arrived.
+    pub fn poll_recv_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(&self.0, it => it.poll_recv_ready(cx))
+    }
+
+    /// Polls whether a datagram may be sent.
+    pub fn poll_send_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(&self.0, it => it.poll_send_ready(cx))
     }
 
     /// Polls for a datagram.

@@ -285,6 +285,10 @@ impl Waiters {
         Poll::Pending
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn wake(&mut self) {
         self.0.drain(..).for_each(Waker::wake);
     }

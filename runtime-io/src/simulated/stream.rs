@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::BufMut;
 use serf_sim::hosting::{End, Signal};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
+use tokio::task::coop;
 
 use super::errno::Errno;
 use super::host::{Host, ended};
@@ -139,7 +140,12 @@ impl Stream {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<usize>> {
         ready!(self.poll_read_ready(cx))?;
-        Poll::Ready(Ok(self.with(|connection| copy_unread(connection, buf))??))
+        let len = self.with(|connection| {
+            // Otherwise a loop that peeks for more would never get it.
+            connection.first_part = None;
+            copy_unread(connection, buf)
+        })??;
+        Poll::Ready(Ok(len))
     }
 
     pub(crate) fn try_read(&self, buf: &mut [u8]) -> io::Result<usize> {
@@ -196,6 +202,8 @@ impl Stream {
         let (len, rooms) = self.with(|connection| {
             let len = copy_unread(connection, buf)?;
             connection.unread.drain(..len);
+            let rest = connection.first_part.map(|part| part - len);
+            connection.first_part = rest.filter(|&rest| rest > 0);
             let freed = connection.freed + len;
             connection.freed = freed % ROOM;
             let expects_more = !connection.has_peer_finished && !connection.is_over();
@@ -269,7 +277,8 @@ fn copy_unread(connection: &mut Connection, buf: &mut ReadBuf<'_>) -> Result<usi
             Phase::Dialling | Phase::Established => Err(Errno::WOULD_BLOCK),
         };
     }
-    let len = connection.unread.len().min(buf.remaining());
+    let arrived = connection.first_part.unwrap_or(connection.unread.len());
+    let len = arrived.min(buf.remaining());
     let (front, back) = connection.unread.as_slices();
     let from_front = len.min(front.len());
     buf.put_slice(&front[..from_front]);
@@ -292,7 +301,10 @@ impl AsyncRead for Stream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        // As on tokio, a task whose stream is always ready must let the others run.
+        let budget = ready!(coop::poll_proceed(cx));
         ready!(self.poll_read_ready(cx))?;
+        budget.made_progress();
         Poll::Ready(self.read(buf).map(drop))
     }
 }
@@ -311,7 +323,9 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        let budget = ready!(coop::poll_proceed(cx));
         ready!(self.poll_write_ready(cx))?;
+        budget.made_progress();
         Poll::Ready(self.try_write_vectored(bufs))
     }
 

@@ -21,6 +21,9 @@ const WINDOW: usize = 256 * 1024;
 /// The bytes that one [`Signal::Room`] stands for.
 pub(super) const ROOM: usize = WINDOW / 4;
 
+/// The bytes of a stream in one packet.
+const PACKET: usize = 1_448;
+
 /// The dials of one connection. The wait after each doubles, and they take 127 s in all.
 const DIALS: u32 = 7;
 
@@ -48,6 +51,8 @@ pub(super) struct Connection {
     /// Why it broke, until one call has reported that.
     pub(super) error: Option<Errno>,
     pub(super) unread: VecDeque<u8>,
+    /// How many of those a read gets at most, because it comes before the other packets of a write.
+    pub(super) first_part: Option<usize>,
     /// The bytes that were read since the peer last learnt of room.
     pub(super) freed: usize,
     /// The bytes that can be written.
@@ -74,6 +79,7 @@ impl Connection {
             phase,
             error: None,
             unread: VecDeque::new(),
+            first_part: None,
             freed: 0,
             room: WINDOW,
             has_finished: false,
@@ -231,6 +237,15 @@ impl State {
             }
             Signal::Established | Signal::Keepalive => {}
             Signal::Data(bytes) => {
+                // The network delivers a write as a whole, but a real reader can wake up after any of its packets.
+                if bytes.len() > PACKET
+                    && !connection.readers.is_empty()
+                    && !self.ports.is_own(connection.peer.ip().to_canonical())
+                {
+                    let packets = 1 + self.random.below(bytes.len().div_ceil(PACKET));
+                    let part = bytes.len().min(packets * PACKET);
+                    connection.first_part = Some(connection.unread.len() + part);
+                }
                 connection.unread.extend(bytes);
                 connection.readers.wake();
             }

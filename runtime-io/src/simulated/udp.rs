@@ -5,8 +5,10 @@ use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::BufMut;
+use serf_sim::Instant;
 use serf_sim::hosting::Packet;
 use tokio::io::ReadBuf;
 
@@ -20,6 +22,10 @@ const MAX_PAYLOAD: usize = 65_507;
 const RECEIVE_BUFFER: usize = 212_992;
 const OVERHEAD: usize = 768;
 
+/// The datagrams that a socket sends in one instant, and about the time that Linux takes for them.
+const BURST: usize = 256;
+const BURST_TIME: Duration = Duration::from_millis(1);
+
 #[derive(Debug, Default)]
 struct Socket {
     peer: Option<SocketAddr>,
@@ -29,9 +35,16 @@ struct Socket {
     /// Whether the peer's port has turned out to be closed, until one call has reported that.
     is_refused: bool,
     readers: Waiters,
+    /// When it has last sent, and how many datagrams in that instant.
+    burst: Option<(Instant, usize)>,
 }
 
 impl Socket {
+    fn sent_at(&self, now: Instant) -> usize {
+        let burst = self.burst.filter(|(at, _)| *at == now);
+        burst.map_or(0, |(_, count)| count)
+    }
+
     fn check_refusal(&mut self) -> Result<(), Errno> {
         if std::mem::take(&mut self.is_refused) {
             return Err(Errno::REFUSED);
@@ -79,7 +92,7 @@ impl State {
     }
 }
 
-/// The handle to a socket. Sending never waits: a full queue of the host drops the datagram.
+/// The handle to a socket. Sending does not wait for the network: a full queue of the host drops the datagram.
 #[derive(Debug)]
 pub(crate) struct Datagrams {
     host: Host,
@@ -114,6 +127,7 @@ impl Datagrams {
     }
 
     pub(crate) async fn send(&self, buf: &[u8]) -> io::Result<usize> {
+        self.writable().await?;
         self.try_send(buf)
     }
 
@@ -128,7 +142,11 @@ impl Datagrams {
         }
         let to = destination(to);
         let from = self.source_for(to)?;
-        self.with(Socket::check_refusal)??;
+        let now = self.host.lock().now;
+        self.with(|socket| {
+            socket.burst = Some((now, socket.sent_at(now) + 1));
+            socket.check_refusal()
+        })??;
         let payload = buf.to_vec();
         self.host
             .lock()
@@ -150,6 +168,13 @@ impl Datagrams {
         buf: &mut impl BufMut,
     ) -> io::Result<(usize, SocketAddr)> {
         self.readable().await?;
+        self.try_recv_buf_from(buf)
+    }
+
+    pub(crate) fn try_recv_buf_from(
+        &self,
+        buf: &mut impl BufMut,
+    ) -> io::Result<(usize, SocketAddr)> {
         let mut bytes = vec![0; buf.chunk_mut().len().min(MAX_PAYLOAD)];
         let (len, from) = self.try_recv_from(&mut bytes)?;
         buf.put_slice(&bytes[..len]);
@@ -178,19 +203,31 @@ impl Datagrams {
         cx: &Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<SocketAddr>> {
-        ready!(self.poll_readable(cx))?;
+        ready!(self.poll_recv_ready(cx))?;
         Poll::Ready(self.receive(buf))
     }
 
     pub(crate) async fn readable(&self) -> io::Result<()> {
-        poll_fn(|cx| self.poll_readable(cx)).await
+        poll_fn(|cx| self.poll_recv_ready(cx)).await
     }
 
     pub(crate) async fn writable(&self) -> io::Result<()> {
-        Ok(())
+        poll_fn(|cx| self.poll_send_ready(cx)).await
     }
 
-    fn poll_readable(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
+    /// Waits after a burst, so that time passes in a loop that only sends.
+    pub(crate) fn poll_send_ready(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
+        let mut state = self.host.lock();
+        let socket = state.udp.0.get(&self.bound).ok_or_else(ended)?;
+        if socket.sent_at(state.now) < BURST {
+            return Poll::Ready(Ok(()));
+        }
+        let waker = cx.waker().clone();
+        state.after(BURST_TIME, move |_| waker.wake());
+        Poll::Pending
+    }
+
+    pub(crate) fn poll_recv_ready(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
         self.with(|socket| {
             if socket.unread.is_empty() && !socket.is_refused {
                 return socket.readers.wait(cx);

@@ -1,5 +1,6 @@
 //! What the simulator's faults do to a service's own sockets.
 
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
@@ -131,6 +132,64 @@ fn every_byte_arrives_under_loss_at_the_speed_of_its_link() {
         Ok(began.elapsed())
     });
     assert!(took > 3 * SECOND, "{took:?}");
+}
+
+#[test]
+fn a_read_can_end_after_any_packet_of_a_write() {
+    let lengths = results(&scenario(2, ""), 0, async |node| {
+        if node.name() == "node-1" {
+            let (mut stream, _) = TcpListener::bind("0.0.0.0:7").await?.accept().await?;
+            while stream.read_u8().await.is_ok() {
+                stream.write_all(&[0; 4_000]).await?;
+            }
+            pending::<()>().await;
+        }
+        sleep(10 * MILLISECOND).await;
+        let mut stream = TcpStream::connect("node-1:7").await?;
+        let (mut buffer, mut lengths) = ([0; 4_000], BTreeSet::new());
+        for _ in 0..30 {
+            stream.write_u8(0).await?;
+            let len = stream.read(&mut buffer).await?;
+            stream.read_exact(&mut buffer[len..]).await?;
+            lengths.insert(len);
+        }
+        Ok(lengths)
+    });
+    assert_eq!(lengths, [BTreeSet::from([1_448, 2_896, 4_000])]);
+}
+
+#[test]
+fn a_stream_that_is_always_ready_lets_other_tasks_run() {
+    let has_run = observed(&scenario(2, ""), async |_| {
+        let mut stream = TcpStream::connect("node-1:7").await?;
+        stream.shutdown().await?;
+        stream.readable().await?;
+        let during_reads = tokio::spawn(async {});
+        for _ in 0..200 {
+            assert_eq!(stream.read(&mut [0]).await?, 0);
+        }
+        let has_run = during_reads.is_finished();
+        let during_writes = tokio::spawn(async {});
+        for _ in 0..200 {
+            assert!(stream.write(&[0]).await.is_err());
+        }
+        Ok((has_run, during_writes.is_finished()))
+    });
+    assert_eq!(has_run, (true, true));
+}
+
+#[test]
+fn time_passes_in_a_loop_that_only_sends_datagrams() {
+    let is_cut_short = results(&scenario(1, ""), 0, async |_| {
+        let socket = UdpSocket::bind("127.0.0.1:7").await?;
+        let flood = async {
+            for _ in 0..10_000 {
+                socket.send_to(&[], "127.0.0.1:7").await.unwrap();
+            }
+        };
+        Ok(timeout(5 * MILLISECOND, flood).await.is_err())
+    });
+    assert_eq!(is_cut_short, [true]);
 }
 
 #[test]
