@@ -1,11 +1,11 @@
 //! tokio's sockets, names and files, for a service that is tested on Serf's simulator.
 //!
-//! Write `serf_io::net` for `tokio::net`, and `serf_io::fs` for `tokio::fs`. In production these modules export
+//! Write `serf_io::net` for `tokio::net`, and likewise for `fs`, `signal` and `task`. In production these modules export
 //! tokio's own types.
 //!
 //! A build that includes `serf-sim-runtime` with its feature `tokio`, as your tests do, gets types of the same
 //! shape instead. On a simulated node they use that node's network and disk, and anywhere else they call tokio. They
-//! lack the methods that need a descriptor, such as `from_std`, and the rarer options of the operating system.
+//! lack the methods that need a descriptor, such as `into_std`, and the rarer options of the operating system.
 
 #![forbid(unsafe_code)]
 
@@ -16,6 +16,8 @@ pub mod fs;
 mod keepalive;
 #[cfg(feature = "internal")]
 pub mod net;
+#[cfg(feature = "internal")]
+pub mod signal;
 #[cfg(feature = "internal")]
 pub mod simulated;
 
@@ -41,21 +43,32 @@ pub mod fs {
     };
 }
 
-/// Work that would block its thread.
-pub mod task {
-    #[cfg(not(feature = "internal"))]
-    pub use tokio::task::spawn_blocking;
+/// The signals of the process.
+#[cfg(not(feature = "internal"))]
+pub mod signal {
+    pub use tokio::signal::ctrl_c;
+    #[cfg(unix)]
+    pub use tokio::signal::unix;
+}
 
-    /// Like [`tokio::task::spawn_blocking`]. On a simulated node the work is an ordinary task, and takes no time.
+/// The items of [`tokio::task`], of which a simulation replaces only `spawn_blocking`.
+pub mod task {
+    pub use tokio::task::*;
+
+    /// Like [`tokio::task::spawn_blocking`]. On a simulated node the work is an ordinary task, which first waits for up
+    /// to 200 µs. It must not block on a channel, a lock or a future of tokio.
     #[cfg(feature = "internal")]
     #[track_caller]
-    pub fn spawn_blocking<F, R>(work: F) -> tokio::task::JoinHandle<R>
+    pub fn spawn_blocking<F, R>(work: F) -> JoinHandle<R>
     where
         F: FnOnce() -> R + Send + 'static,
         R: Send + 'static,
     {
         match crate::simulated::Host::current() {
-            Some(_) => tokio::spawn(async { work() }),
+            Some(host) => spawn(async move {
+                host.reach_pool().await;
+                work()
+            }),
             None => tokio::task::spawn_blocking(work),
         }
     }

@@ -58,6 +58,12 @@ impl Host {
         result
     }
 
+    /// Waits as long as work takes to reach tokio's pool of threads, and to come back.
+    pub(crate) async fn reach_pool(&self) {
+        // This fails only if the process has ended.
+        let _ = self.begin(Duration::ZERO, |_| ()).await;
+    }
+
     /// Makes a call to the file system, once its time has passed.
     pub(crate) async fn on_disk<T: Send + 'static>(
         &self,

@@ -16,6 +16,7 @@ use serf_sim::hosting::Packet;
 use tokio::sync::oneshot;
 
 use super::ports::Ports;
+use super::signals::Signals;
 use super::tcp::Tcp;
 use super::udp::Udp;
 use super::volume::Volume;
@@ -75,6 +76,7 @@ pub(super) struct State {
     names: Names,
     pub(super) random: Random,
     pub(super) ports: Ports,
+    pub(super) signals: Signals,
     pub(super) tcp: Tcp,
     pub(super) udp: Udp,
     pub(super) volume: Volume,
@@ -145,6 +147,7 @@ impl Host {
             outgoing: Vec::new(),
             names: setup.names,
             ports: Ports::new(setup.node, &mut random),
+            signals: Signals::new(),
             tcp: Tcp::new(setup.number),
             udp: Udp::default(),
             volume: Volume::new(setup.disk_size, Random::new(!setup.seed)),

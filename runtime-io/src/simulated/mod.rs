@@ -7,6 +7,7 @@
 //! - `tcp`, `probes`: the connections of a host; how it asks after their peers
 //! - `unconnected`, `stream`, `listener`: the handles to its TCP sockets
 //! - `udp`: its datagram sockets
+//! - `signals`: how it is asked to stop
 //! - `volume`, `content`, `file`: the tree of its disk; the bytes of one file; the handle to that
 
 mod content;
@@ -16,6 +17,7 @@ mod host;
 mod listener;
 mod ports;
 mod probes;
+mod signals;
 mod stream;
 mod tcp;
 mod udp;
@@ -26,6 +28,7 @@ pub(crate) use self::content::Status;
 pub(crate) use self::file::OpenFile;
 pub use self::host::{Ending, Host, Names, Scope, Setup};
 pub(crate) use self::listener::Listener;
+pub(crate) use self::signals::{Handler, INTERRUPT};
 pub(crate) use self::stream::Stream;
 pub(crate) use self::tcp::Options;
 pub(crate) use self::udp::Datagrams;

@@ -26,9 +26,15 @@ impl Bridge {
         let Some(Service { handle, .. }) = service else {
             return world.proceed_with_stop(node);
         };
-        let is_handled = Hosted::handles_stop_requests(handle);
+        let is_signalled = self
+            .runtimes
+            .as_ref()
+            .is_some_and(|it| it.signal_stop(node));
+        let is_handled = is_signalled || Hosted::handles_stop_requests(handle);
         if !is_handled && self.runtimes.is_some() {
-            timeline::add("was killed, since it does not wait for `Handle::stop_requested`");
+            timeline::add(
+                "was killed, since it waits neither for a signal nor for `Handle::stop_requested`",
+            );
             self.kill(node, world);
             return world.process(node).exit();
         }

@@ -36,6 +36,9 @@ pub(crate) trait Runtimes {
     /// Lets a process run if one of its tasks has been woken from outside.
     fn notice_wake_ups(&self, node: usize);
 
+    /// Sends a process the signal to stop. Returns `false` if it does not handle that.
+    fn signal_stop(&self, node: usize) -> bool;
+
     /// Lets a process run, whose host has resumed or has another clock.
     fn resume(&self, node: usize);
 

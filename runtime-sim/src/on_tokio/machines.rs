@@ -208,6 +208,10 @@ impl Runtimes for Machines {
         }
     }
 
+    fn signal_stop(&self, node: usize) -> bool {
+        self.all[node].host.signal_stop()
+    }
+
     fn resume(&self, node: usize) {
         if let Some(process) = self.process(node) {
             // It was not rearmed if it came up during the pause.

@@ -62,7 +62,8 @@ impl<S> Simulation<S> {
     ///
     /// - The process exits when `run` returns, which drops its other tasks.
     /// - A node is in a cluster only if the scenario begins joined, or through its own join, seeds or snapshot.
-    /// - A request to stop kills a service that does not wait for [`Handle::stop_requested`](crate::Handle::stop_requested).
+    /// - A request to stop kills a service that waits neither for a signal of `serf-io` nor for
+    ///   [`Handle::stop_requested`](crate::Handle::stop_requested).
     ///
     /// A panic in any task fails the run. The checks of the test run on no node, so they use sockets, files and tokio's
     /// timers in a task of [`Handle::spawn`](crate::Handle::spawn).

@@ -26,8 +26,20 @@ const MOST_STEPS: u32 = 1_000_000;
 const BLOCKING: &str = "has used tokio's pool of threads: use `serf_io::fs` for files, `serf_io::net` for \
     names, and `serf_io::task::spawn_blocking` for other work";
 
-const REAL_IO: &str = "; a simulated node has no real I/O: use `serf_io::net` for sockets, and \
-    `Handle::stop_requested` for signals";
+const REAL_IO: &str = "; a simulated node has no real I/O: use `serf_io::net` for sockets, without \
+    `from_std`, and `serf_io::signal` or `Handle::stop_requested` for signals";
+
+const ONE_THREAD: &str = "; a simulated node has one thread, which also runs the work of `spawn_blocking` \
+    and must not block: use `tokio::spawn` and `.await`";
+
+/// Words in the panics of tokio, and what to add to them.
+const ADVICE: [(&str, &str); 5] = [
+    ("IO is disabled", REAL_IO),
+    ("signal driver", REAL_IO),
+    ("Cannot block the current thread", ONE_THREAD),
+    ("Cannot start a runtime", ONE_THREAD),
+    ("can call blocking only", ONE_THREAD),
+];
 
 /// The waker of `main`.
 struct MainWaker {
@@ -226,9 +238,8 @@ impl Drop for Abandoned {
 /// Returns the result of the application's code, unless that or any task has panicked.
 fn check_panics<T>(panics: &Watch, result: std::thread::Result<T>) -> Result<T, Trouble> {
     if let Some(panic) = panics.first() {
-        let signs = ["IO is disabled", "signal driver"];
-        let is_real_io = signs.iter().any(|sign| panic.text.contains(sign));
-        let advice = if is_real_io { REAL_IO } else { "" };
+        let known = ADVICE.iter().find(|(sign, _)| panic.text.contains(sign));
+        let advice = known.map_or("", |(_, advice)| advice);
         let text = format!("panicked at {}: {}{advice}", panic.location, panic.text);
         return Err(Trouble::Panic(text));
     }

@@ -6,6 +6,7 @@
 mod files;
 mod like_linux;
 mod options;
+mod signals;
 mod sockets;
 mod tasks;
 

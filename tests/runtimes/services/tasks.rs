@@ -1,6 +1,7 @@
 //! tokio's tasks and timers on a simulated node, and the life of its process.
 
 use std::future::pending;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -71,6 +72,36 @@ fn tasks_channels_and_the_handle_work_together() {
 }
 
 #[test]
+fn blocking_work_takes_time_and_ends_in_any_order() {
+    let orders = results(&scenario(1, ""), 0, async |_| {
+        let began = Instant::now();
+        let (sender, mut ended) = mpsc::unbounded_channel();
+        for number in 0..10 {
+            let sender = sender.clone();
+            serf_io::task::spawn_blocking(move || sender.send(number));
+        }
+        drop(sender);
+        let mut order = Vec::new();
+        while ended.recv_many(&mut order, 10).await > 0 {}
+        assert!(Instant::now() > began);
+        Ok(order)
+    });
+    assert_eq!(orders[0].len(), 10);
+    assert!(!orders[0].is_sorted());
+}
+
+#[test]
+fn a_run_without_the_flag_of_tokio_says_so() {
+    // The warning is printed once in a process.
+    let mut test = Command::new(std::env::current_exe().unwrap());
+    test.args(["--exact", "tasks::a_pause_stops_all_tasks"]);
+    let output = test.output().unwrap();
+    assert_mentions(&String::from_utf8_lossy(&output.stdout), &["1 passed"]);
+    let warns = String::from_utf8_lossy(&output.stderr).contains("--cfg tokio_unstable");
+    assert_eq!(warns, !cfg!(tokio_unstable));
+}
+
+#[test]
 fn a_pause_stops_all_tasks() {
     let pause = "{ at = '2500ms', for = '3s', pause.nodes = 0 }";
     let ticks = results(&scenario(1, pause), 0, async |node| {
@@ -136,6 +167,21 @@ fn what_cannot_be_simulated_fails_the_run_with_the_call_to_use() {
         Ok(())
     });
     assert_mentions(&failure, &["use `serf_io::net`"]);
+    let failure = failure_of(async |_| {
+        let real = std::net::TcpListener::bind("127.0.0.1:0")?;
+        real.set_nonblocking(true)?;
+        serf_io::net::TcpListener::from_std(real)?;
+        Ok(())
+    });
+    assert_mentions(&failure, &["without `from_std`"]);
+    let failure = failure_of(async |_| Ok(tokio::signal::ctrl_c().await?));
+    assert_mentions(&failure, &["`serf_io::signal`"]);
+    let failure = failure_of(async |_| {
+        let (_sender, mut receiver) = mpsc::channel::<()>(1);
+        serf_io::task::spawn_blocking(move || receiver.blocking_recv()).await?;
+        Ok(())
+    });
+    assert_mentions(&failure, &["must not block: use `tokio::spawn`"]);
 
     let off_the_nodes = service(async |_| pending().await).after_healing(async |_| {
         serf_io::net::TcpListener::bind("127.0.0.1:0").await?;
