@@ -188,7 +188,7 @@ impl Agent {
             rival, lost: true, ..
         } = event
         {
-            // Only the first counts: the node stops.
+            // The node stops after a lost vote, so only the first rival is kept.
             let _ = self.rival.set(*rival);
         }
         if let Event::Member(MemberEvent { member, .. }) = event

@@ -49,7 +49,7 @@ impl Run for Demonstration {
             inline: Document::default(),
             flags,
         };
-        // It is rarely installed yet.
+        // Print the program's own path, because someone who runs the demo has rarely installed it.
         let serf = std::env::args_os().next().unwrap_or_else(|| "serf".into());
         let serf = serf.display();
         say(format_args!(

@@ -53,7 +53,7 @@ impl Document {
             Some(Value::String(_)) => text.into(),
             Some(Value::Array(_)) => list(text)?,
             _ if text.trim_start().starts_with('{') => serde_json::from_str(text)?,
-            // What is not JSON is then refused with the key's type, or as an unknown key.
+            // Text that is not JSON becomes a string, which is then refused for its type or as an unknown key.
             _ => serde_json::from_str(text).unwrap_or_else(|_| text.into()),
         };
         let mut setting = Self::from_json(&Zeroizing::new(json!({ &key: value }).to_string()))?;

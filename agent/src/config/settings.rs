@@ -310,7 +310,7 @@ pub(super) fn bound(raw: &mut RawConfig, warnings: &mut Vec<String>) {
         ("user_event_size_limit", &mut raw.user_event_size_limit),
     ] {
         let nearest = (*given).clamp(1, MAX_SIZE);
-        // This is the only one that HashiCorp Serf refuses if it is too large.
+        // HashiCorp Serf refuses only this limit if it is too large, so it is not clamped.
         let refused = key == "user_event_size_limit" && *given > MAX_SIZE;
         if nearest != *given && !refused {
             let how = if *given > nearest { "high" } else { "low" };

@@ -26,8 +26,8 @@ pub(super) async fn open_store(loaded: &mut Loaded) -> Result<Option<Store>, Str
     if let Some(store) = &store
         && owner::claim(store, loaded)?
     {
-        // The snapshot has been emptied. If this start failed before the commit, the next would judge the
-        // old store again without it. The store logs a failure.
+        // The snapshot has been emptied, so commit the claim now. Otherwise, if this start failed, the next would
+        // judge the old store without its snapshot. The store logs a failure.
         let _ = crate::system::store::flush(store).await;
     }
     Ok(store)

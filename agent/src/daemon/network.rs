@@ -77,7 +77,7 @@ async fn replaced(advertised: IpAddr) {
     let mut was_replaced = false;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        // One sighting is not enough: the address may be back at the next.
+        // Require two polls in a row, because the address may disappear only briefly.
         let replaced = is_replaced();
         if replaced && was_replaced {
             return;

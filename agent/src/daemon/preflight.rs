@@ -192,7 +192,7 @@ fn can_bind(addr: SocketAddr) -> io::Result<()> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None)?;
     socket.set_reuse_address(true)?;
     match socket.bind(&addr.into()) {
-        // That may be the running agent.
+        // The address may be in use by the running agent whose configuration is being checked.
         Err(error) if error.kind() == ErrorKind::AddrInUse => Ok(()),
         bound => bound,
     }

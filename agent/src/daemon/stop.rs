@@ -94,7 +94,7 @@ impl Stop {
             },
             () = self.signals.next_end() => return ExitCode::FAILURE,
             () = sleep(LEAVE_LIMIT) => match agent.handle.local().await {
-                // It has announced its departure, and only waits for peers that may have failed.
+                // The node has announced its leave, and only waits for peers that may have failed.
                 Ok(local) if local.status() == Status::Left => ExitCode::SUCCESS,
                 _ => supervisor::asked(ExitCode::FAILURE),
             },

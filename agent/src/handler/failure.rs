@@ -60,7 +60,7 @@ pub(super) async fn report(node: &Handle, query: &Query, failure: &str, output: 
     };
     let mut payload = [Handle::AGENT_REQUEST_PREFIX, REQUEST_PREFIX].concat();
     serde_json::to_writer(&mut payload, &report).expect("plain data has a JSON form");
-    // Without it, the sender still learns that there is no response.
+    // If this report is lost, the query's sender still learns that there is no response.
     let _ = node.request(sender.name(), &payload, TIMEOUT).await;
 }
 

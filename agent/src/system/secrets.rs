@@ -69,7 +69,7 @@ impl Secrets {
             return;
         }
         if secret.contains(['"', '\\']) {
-            // JSON, metrics and quoted log fields all write it so.
+            // Also hide the escaped form, which JSON, metrics and quoted log fields use.
             let escaped = secret.replace('\\', r"\\").replace('"', "\\\"");
             self.configured.push(escaped.into());
         }

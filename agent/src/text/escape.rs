@@ -40,7 +40,7 @@ pub(crate) fn json(text: &str) -> Cow<'_, str> {
     let mut safe = String::with_capacity(text.len());
     for c in text.chars() {
         match acts(c) && c != '\n' {
-            // All of them have a single code unit.
+            // Every escaped character is below U+10000, so four digits suffice.
             true => drop(write!(safe, "\\u{:04x}", u32::from(c))),
             false => safe.push(c),
         }

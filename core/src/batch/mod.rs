@@ -170,7 +170,7 @@ impl Batcher {
         }
         if !self.awaits_refutations(cx) {
             self.refuting_until = cx.now + busy + cx.params.gossip_interval * SETTLING_INTERVALS;
-            // The next redial then merges the sides.
+            // Repair rests for one more probe interval, in which the next redial merges the sides.
             self.unsettled_until = self.refuting_until + cx.params.probe_interval;
         }
     }

@@ -83,7 +83,8 @@ impl Changes {
             Change::Alive {
                 before, updated, ..
             } => {
-                // Some nodes never knew, or have reaped, a member that has left here.
+                // A member that returns after a leave needs its profile sent, because some nodes have reaped it or
+                // never knew it.
                 let joins = before.is_none_or(|it| it == State::Left);
                 changes.profile = updated || joins;
                 changes.arrival = before.is_none_or(|it| !it.is_live());

@@ -139,7 +139,8 @@ impl<'a> Reading<'a> {
             self.notices
         };
         batcher.on_accusations(accused, has_refuted, cx);
-        // A node that has restarted without state knows no root, and a sampled verdict may bring it no ping.
+        // A node that has restarted without state knows no root, and perhaps no peer pings it to verify the
+        // verdict. It therefore refutes directly to the sender.
         if has_refuted && members.table().live() == 1 {
             let to = Dest::unknown(from, Wire::Native);
             let member = cx.me;

@@ -73,7 +73,7 @@ fn write_member<'a>(
     let name = record.profile.name.as_bytes();
     let incarnation = record.incarnation;
     let is_refutation = record.state() == State::Alive && changes.state.is_some();
-    // The root may not know the profile, or the member.
+    // A refutation goes to the root in full, because the root may not know the member or its profile.
     let in_full = changes.profile || is_refutation && audience == Audience::Root;
     if in_full && record.state().is_live() {
         let alive = Alive {

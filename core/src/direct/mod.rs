@@ -253,7 +253,7 @@ impl Direct {
             return;
         };
         match (result, outgoing.stage) {
-            // The end of a stream that the message has left.
+            // The message no longer uses the stream that has failed.
             (
                 Err(_),
                 Stage::OnLink { .. } | Stage::Retrying { .. } | Stage::AwaitingReply { .. },

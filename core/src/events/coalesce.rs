@@ -312,7 +312,7 @@ impl UserCoalescer {
         if let Some(waiting) = self.waiting.get_mut(name)
             && waiting.contains(&latest)
         {
-            // A send time has broken the tie.
+            // If the latest event has won by its send time, the others that wait are superseded.
             let outdated = |it: &mut UserEvent| latest.sent_micros.is_some() && *it != latest;
             self.count -= waiting.extract_if(.., outdated).count();
             return None;

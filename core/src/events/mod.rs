@@ -275,7 +275,8 @@ impl Events {
                 Released::Event(event) => {
                     let time = event.ltime..event.ltime.after(1);
                     self.gossiped.unseen.remove(time);
-                    // It stays in the log, so that checksums agree and no gap is reported.
+                    // A banned sender's event is not delivered. It stays in the log, so that checksums agree and no
+                    // gap is reported.
                     if let Some(sender) = &event.from
                         && bans.contains(sender.into())
                     {

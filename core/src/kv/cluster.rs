@@ -199,7 +199,7 @@ impl States {
         let orphans = changes.filter(|it| own.is_orphan(it.key, cluster));
         let writes = orphans.fold(StateWrites::new(), |writes, it| writes.remove(it.key));
         if writes != StateWrites::new() {
-            // Fails only while the node is leaving. A restore removes them then.
+            // This fails only while the node is leaving. The keys are then removed when its state is restored.
             let _ = self.write(StateScope::Local, &writes, members, cx);
         }
     }

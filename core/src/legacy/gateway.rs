@@ -71,7 +71,7 @@ impl<const BATCHES: bool> Gateway<BATCHES> {
             {
                 return Gateway::schedule_sync(cx);
             }
-            // Without changes, the message asks its receiver to fetch them.
+            // The changes are too large for gossip. A delta without any makes its receiver fetch them.
             Message::State(it) if !can_gossip(&it, cx) => Message::State(StateDelta {
                 since: it.upto,
                 changes: &[],

@@ -55,7 +55,7 @@ impl Legacy {
         let spacing = if theirs.members != 0 && theirs.members != (members_digest as u32).max(1) {
             cx.params.probe_interval * DIGEST_PROBES
         } else if comparable && events.digest(theirs.since..events.end()) as u32 != theirs.events {
-            // Under load this is always true, so it must cost no more than periodic push/pull.
+            // Under load the event digests always differ, so exchange no more often than periodic push/pull does.
             cx.params.push_pull_interval
         } else {
             return;

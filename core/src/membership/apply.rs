@@ -149,7 +149,7 @@ impl Members {
         let record = Record::new(profile, alive.incarnation, State::Alive);
         let slot = self.table.insert(record);
         self.count_replacement(None, Some(State::Alive));
-        // Its intent may have arrived first.
+        // The member's intent may have arrived before its announcement.
         if let Some(intent) = self.intents.take(name) {
             self.transition(slot, Transition::Intent(intent), cx);
         }
@@ -182,7 +182,7 @@ impl Members {
         if own || !self.is_plausible(alive, known, cx) {
             return Change::None;
         }
-        // It is most likely from an earlier run of this node.
+        // The announcement is most likely from an earlier run of this node.
         self.refute(alive.incarnation, None, cx)
     }
 

@@ -53,7 +53,7 @@ impl Members {
             return;
         };
         let name = record.profile.name.clone();
-        // The peer may have restored the member, too.
+        // Incarnation zero means that the peer has also only restored the member, and has no announcement of it.
         if alive.incarnation > 0 && self.is_plausible(alive, 0, cx) {
             let profile = self.intern(&name, alive);
             self.table.set_profile(slot, profile);

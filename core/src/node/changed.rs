@@ -125,7 +125,7 @@ impl Node {
         let Some(record) = self.members.get(slot) else {
             return;
         };
-        // An earlier suspect has been probed already.
+        // A member that was a suspect before this claim has been probed already.
         let live =
             record.state().is_live() && self.members.table().age(slot, self.cx.now).is_zero();
         let holder = record.to_member(self.cx.params.wires);

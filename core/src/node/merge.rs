@@ -94,7 +94,8 @@ impl Node {
         if enters_large_cluster && self.uses_batches() {
             // The first members were queued for gossip, while this node's cluster was still small.
             self.gossip.clear_updates();
-            // Unless this node had to refute, the peer reports it too, and may choose another root.
+            // Unless this node had to refute, the peer also reports its join, perhaps to another root. Waiting for
+            // that report avoids a second broadcast.
             if self.own_record().incarnation == incarnation {
                 self.batcher.await_peer(&self.cx);
             }
@@ -146,7 +147,8 @@ impl Node {
             && let Some((slot, _)) = self.members.table().iter().find(|it| is_peer(it.1))
         {
             self.push_pull.redial.on_member_found(&mut self.cx);
-            // This stream may be the only way to it, and it would fail again before a probe has found that out.
+            // The member may be reachable only over a stream. Test its path now, or it would be marked as failed
+            // again before a probe has found that out.
             self.paths.on_redialled(slot, &self.members, &mut self.cx);
         }
         Ok(())
@@ -187,8 +189,8 @@ impl Node {
                 SyncState::Suspect
                     if state == Some(State::Suspect) && incarnation == Some(alive.incarnation) => {}
                 SyncState::Suspect | SyncState::Dead => {
-                    // A new node adds a suspect, which is still a member. Any other may have reaped it,
-                    // and two nodes would bring it back to each other forever.
+                    // Only a new node adds an unknown suspect. Any other node may have reaped that member, and two
+                    // nodes would keep restoring it for each other.
                     let is_new = !self.events.buffer.has_joined();
                     let is_unknown = incarnation.map_or(is_new, |it| it == 0);
                     if is_unknown && entry.state == SyncState::Suspect {

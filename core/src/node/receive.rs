@@ -257,7 +257,7 @@ impl Node {
                 self.legacy
                     .on_event_offer(offer, &self.events.buffer, members, streams, cx)
             }
-            // This node offers no events.
+            // This node never sends an offer of events, so no request for them is valid.
             SerfMessage::EventRequest(_) => self.cx.counters.dropped_malformed += 1,
         }
     }

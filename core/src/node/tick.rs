@@ -249,8 +249,9 @@ impl Node {
         self.broadcast.reap(&self.cx);
         self.cx.reap_delays();
         self.members.reap_flapping(&self.cx);
-        // A Lamport time without an event counts as a lost event, whose sender may be gone. The exception is a
-        // cluster without gossiped events that this node joined without replay: the time may precede its join.
+        // Reports the Lamport times that still have no event as losses, because their senders may be gone. A node
+        // that joined without replay skips this if no member gossips its events: such a time may be from before its
+        // join.
         let table = self.members.table();
         if table.legacy() > 0 || !self.sends_by_tree() || self.events.joined_at.is_none() {
             self.events.expire_gossip(table.live(), &mut self.cx);

@@ -232,7 +232,7 @@ impl Node {
                 let verdict = Verdict { slot, incarnation };
                 reading.on_verdict(verdict, &mut self.batcher, &self.members, &mut self.cx);
             }
-            // The member has had no warning, so this counts like a dead message in gossip.
+            // The member is not a current suspect here, so treat the update like a gossiped dead message.
             (Update::Dead(incarnation, _), _) => {
                 self.on_dead(&accusation(incarnation, (&reading.sender).into()), source);
             }

@@ -2,7 +2,7 @@
 //!
 //! Faults follow zones and subnets, so a peer usually needs the same path as the known one with the most similar
 //! address. In a large cluster most datagrams go to such peers. A search for each would delay them, and overload a
-//! rare bridge with challenges.
+//! rare relay with challenges.
 
 use core::net::{IpAddr, SocketAddr};
 

@@ -52,7 +52,7 @@ impl Paths {
             ..self.arrival
         };
         let ((peer, record), route) = match message.leg {
-            // It would pass for a test of the direct path.
+            // A message for the direct path that arrives through a relay would wrongly validate the direct path.
             Leg::Only if self.arrival.is_relayed() => {
                 cx.counters.dropped_malformed += 1;
                 return None;
@@ -84,7 +84,8 @@ impl Paths {
                 return None;
             }
             (PathBody::Confirmation { relay: None }, _) => {
-                // A response on the direct path would have come first, and ended both.
+                // The peer has received a direct challenge, but only its detour leads back. A direct response would
+                // already have ended the search and the detour.
                 if self.searches.remove(&addr).is_some() || self.has_detour_to(addr) {
                     self.routes.restore_one_way(addr, cx);
                 }
@@ -161,7 +162,7 @@ impl Paths {
     ) -> Option<SocketAddr> {
         let (slot, record) = member(endpoint(sender), members, cx)?;
         let addr = record.profile.addr;
-        // During a search the response decides, so that the new path is reported.
+        // During a search, only a response sets the route, so that the new path is reported.
         if !self.searches.contains_key(&addr) {
             self.routes.follow(addr, slot, Route::Stream, cx);
         }

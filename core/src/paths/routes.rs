@@ -154,7 +154,8 @@ impl Routes {
 
     /// Adopts the detour on which a peer has sent, so that a reply takes the path of its request.
     pub(super) fn follow(&mut self, addr: SocketAddr, peer: Slot, route: Route, cx: &mut Cx) {
-        // Otherwise the datagrams in flight would keep both ends on the detour for ever.
+        // Ignore a detour just after the direct path has answered. Otherwise the datagrams in flight would keep
+        // both ends on the detour forever.
         let is_stale = self
             .direct
             .get(&addr)

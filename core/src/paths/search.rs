@@ -2,7 +2,7 @@
 //!
 //! Each round challenges the peer directly and through a few relays: first those that have worked, then
 //! random ones. The last resorts are a stream and a chain of relays. The first response decides. A member that is asked to relay
-//! also names the relay that it uses itself, so that a rare bridge becomes known to all within a few rounds.
+//! also names the relay that it uses itself, so that a rare relay becomes known to all within a few rounds.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;

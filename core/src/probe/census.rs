@@ -31,7 +31,7 @@ const SILENT_PER_WITNESS: usize = 3;
 /// The pings of the first step. Each further step has as many as there are silent members, up to a limit.
 const FIRST_STEP: usize = 16;
 
-/// That limit lets a count end in about this many steps, but is between these bounds.
+/// The limit on a step's pings lets a count end in about this many steps, and stays within `STEP_BOUNDS`.
 const STEPS: usize = 8;
 const STEP_BOUNDS: (usize, usize) = (64, 256);
 
@@ -212,7 +212,7 @@ impl Census {
     fn count(&mut self, pings: usize, members: &Members, cx: &mut Cx) {
         while self.in_flight.len() < pings {
             let Some(slot) = self.order.as_mut().and_then(Order::next) else {
-                // The next step judges the size of the side first.
+                // Every member has been pinged. The count ends only after a step has judged the last answers.
                 if self.in_flight.is_empty() {
                     self.order = None;
                 }

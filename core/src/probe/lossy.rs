@@ -84,7 +84,7 @@ impl LossTracker {
             } => (by, &self.local),
             Event::DatagramsLost { member } => (&self.local, member.name()),
             Event::Member(change) if change.kind == MemberEventKind::Failed => {
-                // The last suspicion was justified.
+                // The member has really failed, so its last missed probe is no evidence of packet loss.
                 let name = change.member.name();
                 if let Some(last) = self.misses.iter().rposition(|miss| miss.target == *name) {
                     self.misses.remove(last);

@@ -441,7 +441,8 @@ impl Detector {
         if probe.is_lagging
             && let Some(record) = members.get(probe.slot)
         {
-            // The interval had left room for helpers. Only a full link slows down probes that succeed.
+            // The probe's interval was extended for the helpers of a lagging member. After an ack, only the lag of
+            // its whole site delays the next probe.
             let pause = cx.site_lag(Place::of_member(probe.slot, &record.profile, cx)) * 2;
             let next = probe.sent + self.scaled(cx.params.probe_interval, cx) + pause;
             cx.timers.set_earlier(Timer::Probe, next.max(cx.now));

@@ -14,7 +14,7 @@ use crate::reachability::Side;
 impl Detector {
     /// Begins a census after a probe in which no helper has answered either.
     pub(super) fn begin_census(&mut self, members: &Members, cx: &mut Cx) {
-        // Without verification, a wrong suspicion is too likely to end in a failure.
+        // A census ends in suspicions of all silent members, which is safe only if suspicions are verified.
         let is_enabled = cx.batches && cx.params.lifeguard.suspicion;
         if is_enabled && self.census.is_none() && self.next_census <= cx.now {
             self.next_census = cx.now + cx.params.probe_interval * BRIEF_OUTAGE_PROBES;

@@ -90,8 +90,8 @@ impl PushPull {
         let is_unknown = from.is_some_and(|from| members.named(from).is_none());
         let is_new = events.log.is_empty() || members.table().len() == 1;
         let meets_cluster = is_unknown && is_new && !enters && !replays;
-        // The gossip that a node's only request causes can overtake the reply, which is still exact.
-        // A node that has had to refute was a member before that request arrived.
+        // If this node has sent only one request, the gossip that it causes can overtake the reply, and does not
+        // make this node an earlier member. A refutation does show that it was one.
         let is_only_reply = dialled && streams.has_dialled_one_sync() && !self.history.has_refuted;
         let was_member = enters && self.has_met_member() && !is_only_reply;
         let dialled_at = events.dialled_at.filter(|_| was_member && skips);

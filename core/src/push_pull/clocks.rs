@@ -30,7 +30,7 @@ impl LamportClocks<'_> {
 
     /// Advances the clocks to those of a peer.
     pub(crate) fn merge(&mut self, peer: &Clocks, arrival: Arrival) {
-        // Earlier queries have been answered, and could only be replayed.
+        // A node that enters a cluster refuses queries from before that, which could only be replays.
         if arrival.enters {
             self.queries.buffer.raise_minimum(peer.query);
         }

@@ -62,7 +62,8 @@ pub(crate) fn references(ping: &Ping<'_>, members: &Members, rng: &mut Rng, cx: 
     };
     let mut list = Vec::new();
     if ping.seq == IDENTIFY_SEQ && members.table().live() > 1 && !dialler.is_known(members) {
-        // The sample of the others varies, so that repeated dials find any member in common.
+        // Lists the oldest members and a random sample of the others, so that repeated dials find any member that
+        // both nodes know.
         let step = members.table().len().saturating_sub(1).max(OLDEST) / OLDEST;
         let records = || members.table().iter().map(|it| it.1);
         let others = records().skip(OLDEST + rng.below(step as u64) as usize);

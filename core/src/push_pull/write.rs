@@ -104,7 +104,8 @@ pub(crate) fn write_state(
         history
             .gossiped
             .delta(&recent, &history.buffer, &mut gossiped);
-        // The first piece of a backlog would only be one more copy.
+        // A brief push/pull omits a list that does not fit. Repair brings the whole backlog, so its first piece
+        // would cross twice.
         for list in [&mut events, &mut gossiped] {
             if brief && list.truncated {
                 list.list.clear();

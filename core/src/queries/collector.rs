@@ -192,7 +192,7 @@ impl Collector {
             if !ack {
                 missing.remove(&from);
             } else if !self.responded.contains(&from) {
-                // It may be a target that this node did not know.
+                // A member that acks owes a response, even if this node did not know it as a target.
                 missing.insert(from.clone());
             }
         }

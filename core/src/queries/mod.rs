@@ -168,7 +168,7 @@ impl QueryHandler<'_> {
             .collectors
             .open(key, deadline, params.request_ack, bounds)?;
         self.watch_queries();
-        // The local time is always plausible.
+        // `witness` rejects only implausible times, and this one is from the local clock.
         let _ = self.state.clock.witness(query.ltime);
         begun(self, key);
         self.state.reminders.plan(QueuedQuery::new(&query), self.cx);

@@ -99,7 +99,8 @@ impl Fetches {
     /// Returns the bytes to ask a peer for.
     fn budget(&self, topic: Topic, peer: SocketAddr) -> u32 {
         match self.get(topic, peer) {
-            // Mass failures are only recognised as a partition if they are merged at once.
+            // Members are fetched in one piece, because many failures are recognised as a partition only if they
+            // are merged together.
             _ if topic == Topic::Members => MAX_BUDGET,
             Some(fetch) if !fetch.is_requested => fetch.budget,
             _ => MIN_BUDGET,
@@ -126,7 +127,8 @@ impl Fetches {
         cx: &Cx,
     ) -> u32 {
         let budget = self.budget(topic, peer);
-        // A fetch holds up others, so one late peer gets no more time. Its answer still counts.
+        // A fetch blocks other fetches, so a single late peer gets no longer timeout. Its late answer is still
+        // applied.
         let timeout = if self.awaits_summary(topic, peer) || cx.may_have_full_link() {
             silence(peer, cx)
         } else {

@@ -63,7 +63,8 @@ const SERVING_BURST: Duration = Duration::from_secs(1);
 /// Probe intervals for which matching member checksums make a full push/pull unnecessary.
 const AGREEMENT_PROBES: u32 = 8;
 
-/// The same after a sign of a backlog. On a slow link, a node can wait long for its turn.
+/// Probe intervals after a partition or a piece of a backlog in which more pieces are expected. On a slow link, a
+/// node can wait long for its turn.
 const BACKLOG_PATIENCE_PROBES: u32 = 45;
 
 #[derive(Debug, Clone, Copy, Default, Saved)]

@@ -15,7 +15,8 @@ impl Spreader<'_> {
     pub(crate) fn spread_change(&mut self, change: &Change, source: Source) {
         let me = Accuser::member(self.cx.me);
         let (slot, by, source) = match *change {
-            // The member may have failed by the time this is sent. In its own name that is a leave.
+            // The update is written when it is sent, and the member may have failed by then. This node is the
+            // accuser, because a dead message in the member's own name would be a leave.
             Change::Alive { slot, .. } => (slot, me, source),
             Change::Suspected { slot, by }
             | Change::Confirmed { slot, by }

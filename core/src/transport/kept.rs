@@ -69,7 +69,7 @@ impl Transport {
     pub(crate) fn keep_stream(&mut self, id: StreamId, cx: &mut Cx) -> Option<Closed> {
         let stream = self.streams.remove(id, cx)?;
         let is_dialled = stream.role != Role::Inbound;
-        // The dialler gives up first, so that its next message seldom crosses a close.
+        // The dialler closes an idle stream first, so that it seldom sends on one that the acceptor is closing.
         let divisor = if is_dialled { 2 } else { 1 };
         let idle = Idle {
             peer: stream.peer,

@@ -312,7 +312,7 @@ impl Host {
         let now = self.clock.local(now);
         let name = self.identity.name.clone();
         if let Some(node) = self.running() {
-            // The response is neither late nor too large.
+            // This cannot fail, because the response is neither late nor too large.
             let _ = node.respond(query, name.as_bytes(), now);
         }
     }

@@ -85,7 +85,7 @@ impl World {
     pub(crate) fn are_rejoining(&self, one: usize, other: usize) -> bool {
         let is_rejoining = |node: usize| {
             let host = &self.hosts[node];
-            // To a node whose first join is in flight, events belong to the past.
+            // Until its first join has ended, a node skips events as part of the cluster's past.
             let is_joining = host.rejoin.joined == Some(false);
             let are_acquainted = || self.lists_alive(one, other) && self.lists_alive(other, one);
             self.now() < host.started + WARM_UP
@@ -97,7 +97,7 @@ impl World {
     /// Returns `true` if the node's current process was already running at `at`.
     pub(crate) fn is_up_since(&self, node: usize, at: Instant) -> bool {
         let host = &self.hosts[node];
-        // A restart within the same instant may have come later.
+        // A restart in the same instant may have followed `at`, so only a first start counts then.
         host.is_up() && (host.started < at || (host.started == at && host.starts == 1))
     }
 

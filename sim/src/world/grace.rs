@@ -108,7 +108,7 @@ impl World {
         if !request.leaves {
             self.shut_down(node);
         } else if !self.hosts[node].leaving && self.leave(node).is_err() {
-            // A paused node cannot leave, and goes on.
+            // A paused node cannot leave, so its grace period ends and it keeps running.
             self.end_grace(node);
         }
     }
@@ -141,7 +141,8 @@ impl Process<'_> {
         let is_troubled = |node: usize| {
             let host = &world.hosts[node];
             let was_down = host.starts > 0 && (!host.is_up() || host.started > since);
-            // Otherwise the processes that hang together would excuse each other.
+            // A node that is itself stopping does not count, or processes that hang together would excuse each
+            // other.
             was_down && !world.grace.stopping.contains_key(&node)
                 || host.holds.after(since, world.now()).next().is_some()
                 || host.tenant.disk_full_until > since

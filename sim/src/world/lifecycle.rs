@@ -381,7 +381,7 @@ impl World {
         self.network.faults.clock_drifts += u64::from(ppm != 0);
         let now = self.engine.now();
         self.hosts[node].clock.set_rate(now, ppm);
-        // The deadlines fall on other simulated times now.
+        // The new rate moves the deadlines of the node and its application in simulated time.
         self.notify(node, Notice::Ready);
         self.drain(node, false);
     }

@@ -200,7 +200,7 @@ impl World {
             Op::Resume(node) => self.resume(node),
             Op::Block(node) => self.block(node),
             Op::Unblock(node) => self.unblock(node),
-            // The join that comes with a start is the application's business, if it ever joins.
+            // An application that joins by itself gets no join from the scenario at its start.
             Op::Join { node, .. }
                 if self.hosts[node].joins_itself && self.hosts[node].started == self.now() => {}
             Op::Join {

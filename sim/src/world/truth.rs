@@ -176,7 +176,7 @@ impl Truth {
         let members = world.node(node)?.members();
         for member in members.filter(|it| it.status() == Status::Alive) {
             let belongs = match world.host_of(&member) {
-                // It may have any status.
+                // No status is expected for this member, so any is accepted.
                 Some(host) if self.alive[host].is_none() => true,
                 Some(host) => missing.remove(&host),
                 None => false,

@@ -56,7 +56,7 @@ pub(crate) async fn follow(
         };
         let reached = async { Some(checkpoints.as_mut()?.reached(position).await) };
         tokio::select! {
-            // While events are ready, this registers no waker for checkpoints.
+            // Poll in order, so that no waker for checkpoints is registered while events are ready.
             biased;
             Some(()) = due => ready = follower.pipeline.flush(now()),
             event = events.next() => {
@@ -184,7 +184,7 @@ fn count(agent: &Agent, event: &Event) {
                 .count_one_of("serf.events.by_name", "name", name);
         }
         Event::Query(query) => {
-            // The node counts the total.
+            // Only the count by name is kept here, because the node counts the total.
             let name = &query.name;
             agent
                 .telemetry

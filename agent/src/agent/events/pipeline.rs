@@ -152,7 +152,7 @@ impl Pipeline {
     fn push_member(&mut self, event: MemberEvent, now: Instant) -> Vec<AgentEvent> {
         // The reap that follows a ban must not supersede its leave, which handlers rely on.
         let follows_ban = event.cause == Cause::Banned && event.kind == MemberEventKind::Reap;
-        // Nor may a return at another address, or handlers would never remove the old one.
+        // Neither must a return at another address, or handlers would never remove the old one.
         let name = event.member.name();
         let addr = event.member.addr();
         let has_moved = self.departures.remove(name).is_some_and(|old| old != addr);
@@ -222,7 +222,7 @@ impl Pipeline {
     /// Attaches the signers to events that leave the coalescer.
     fn release_users(&mut self, events: impl IntoIterator<Item = UserEvent>) -> Vec<AgentEvent> {
         let attach = |event: UserEvent| {
-            // A coalesced event can come back.
+            // The coalescer can release the same event again, so its signer is kept.
             let signed = match event.coalesce {
                 true => self.signers.get(&event).cloned(),
                 false => self.signers.remove(&event),

@@ -60,7 +60,8 @@ struct Sent {
 impl From<&Counters> for Sent {
     fn from(counters: &Counters) -> Self {
         let sent = counters.datagrams_sent;
-        // Not every answer takes an ack of its own, but no node sends less than an idle one.
+        // Answers can share datagrams, so their count may be too high. The probes' datagrams are never attributed
+        // to them.
         let at_rest = sent.min(counters.probes * PER_PROBE as u64);
         let alone = (counters.query_acks + counters.query_responses).min(sent - at_rest);
         Self {

@@ -77,7 +77,7 @@ async fn run(agent: Arc<Agent>, pace: Pace) -> Result<(), CallError> {
         let report = &stats.reachability;
         let is_well =
             all.is_empty() && report.slow_peers.is_empty() && report.slow_sites.is_empty();
-        // A cluster that is well is spared the pass over its members.
+        // If no member has symptoms, skip the cost of listing the members.
         let mut live = if is_well {
             Vec::new()
         } else {

@@ -159,7 +159,8 @@ impl Joiner {
             // The other groups report meanwhile.
             sleep(self.retry_join.interval).await;
             if self.is_settled(index).await && self.may_be_outnumbered(index).await {
-                // Only its evidence matters: the agent has joined some peer.
+                // The agent has joined already, so a failure is harmless. The attempt only counts the seeds of
+                // other clusters.
                 let _ = self.attempt(index, Wait::All).await;
             }
             if self.is_settled(index).await {
@@ -169,7 +170,8 @@ impl Joiner {
                 retries += 1;
                 self.attempt_retry(index, retries).await?;
             } else {
-                // Only its evidence matters: `start_join` has succeeded.
+                // `start_join` has succeeded, so a failure is harmless. The attempt only updates the agent's
+                // readiness.
                 let _ = self.attempt(index, Wait::Any).await;
             }
         }
@@ -184,7 +186,7 @@ impl Joiner {
         if alive > 1 || self.agent.catch_up().phase() == Phase::CaughtUp {
             return !readiness.is_outnumbered(alive);
         }
-        // The node redials these addresses, and no lookup can change what they show.
+        // Literal addresses need no further attempt: the node redials them, and they cannot resolve differently.
         self.groups[index].is_literal() && !readiness.is_outnumbered(alive)
     }
 

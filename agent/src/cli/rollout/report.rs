@@ -164,7 +164,7 @@ impl Report {
             is_active(host) || matches!(&*host.state, "waiting" | "skipped" | "unreachable")
         });
         if has_stopped && !open.is_empty() {
-            // A resumed roll-out tries skipped hosts again. These may have run the step.
+            // A resumed roll-out tries skipped hosts again. Hosts in the following states may have run the step.
             let lasting = self.names(|it| {
                 matches!(
                     &*it.state,

@@ -79,7 +79,7 @@ pub(super) async fn follow_keys(agent: Arc<Agent>) {
         identity::save_keys(&identity::fingerprints(&keyring), &mut transaction);
         drop(keyring);
         store.write(transaction);
-        // A lost event may have been such a change.
+        // Wait for a change of the keyring, or for a lost event, which may have been one.
         while matches!(events.next().await, Some(Ok(event)) if !matches!(event, Event::KeyringChanged))
         {
         }
@@ -163,7 +163,7 @@ impl Files<'_> {
 
 fn copy_durably(from: &Path, to: &Path) -> io::Result<()> {
     let copied = fs::copy(from, to).and_then(|_| File::open(to)?.sync_all());
-    // A part of a copy would take the space that the next attempt needs.
+    // Remove a partial copy, which would take the space that the next attempt needs.
     copied.inspect_err(|_| drop(fs::remove_file(to)))
 }
 

@@ -108,7 +108,8 @@ impl Culprits {
         let others = symptoms.iter().filter(|(name, _)| !is_named(name));
         let mut ranked = Vec::from_iter(others.map(|(name, it)| (name, value(it))));
         ranked.shared_sort_by(|one, other| other.1.total_cmp(&one.1));
-        // With the most publishers, the other members may be almost as bad as the last of them.
+        // The number of publishers is limited. At that limit, members that publish nothing may be almost as bad as
+        // the last publisher.
         let bound = ranked.last().filter(|_| symptoms.len() >= MAX_PUBLISHERS);
         let middle = live.saturating_sub(self.named.len() + 1) / 2;
         let median = ranked.get(middle).or(bound).map_or(0.0, |it| it.1);

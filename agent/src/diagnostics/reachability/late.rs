@@ -13,7 +13,8 @@ use super::symptoms::{Pace, Reading, Symptoms, millis};
 /// The probe intervals after which a peer that is still reported is slow, if more late answers have arrived.
 const CONFIRMED_AFTER: u32 = 10;
 
-/// The same without further answers, as in a large cluster. One late answer is reported no longer than this.
+/// The probe intervals after which it is slow even without further answers, as in a large cluster. The node reports
+/// a single late answer for no longer than this.
 const UNCONFIRMED_AFTER: u32 = 30;
 
 /// The consecutive readings in which a peer was reported.
@@ -65,7 +66,7 @@ impl LatePeers {
                     is_confirmed: streak.is_confirmed
                         || (streak.since.is_some() && reading.late_acks > 0),
                 },
-                // Part of this reading is from before the delay.
+                // A new streak ignores its first reading, which partly covers the time before the delay.
                 None => Streak::default(),
             };
             self.streaks.insert(peer.clone(), streak);

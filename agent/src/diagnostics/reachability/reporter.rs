@@ -113,7 +113,7 @@ impl Reporter {
         if members.len() > 1 {
             members.retain(|it| it.addr().port() == from.port());
         }
-        // Another program on the host of a member that is well says nothing about that member.
+        // Traffic from another port may be another program's, so it counts only against a failed member.
         members.retain(|it| it.addr().port() == from.port() || it.status() == Status::Failed);
         members.retain(|it| matches!(it.status(), Status::Alive | Status::Failed));
         if let [member] = members.as_slice() {
@@ -186,7 +186,8 @@ impl Reporter {
         }
         let mut paths: Vec<_> = broken.into_values().collect();
         fastrand::shuffle(&mut paths);
-        // Only a few of many detours have been dialled, and a small sample would miss those.
+        // Detours that are known to lack TCP come first. Only a few have been dialled, so a random sample would
+        // miss them.
         paths.shared_sort_by_key(|path| match (&path.udp, path.lacks_tcp) {
             (Udp::Via(_), true) => 0,
             (Udp::Failed, _) => 2,

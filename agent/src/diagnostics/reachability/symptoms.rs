@@ -216,7 +216,8 @@ impl Meter {
         let recent = samples.filter(|it| now - it.at <= self.pace.interval * RECENT * 2);
         let mut times = Vec::from_iter(recent.filter_map(|it| it.round_trip));
         times.shared_sort();
-        // Most probes of a slow member are slow, and only a few of any other's.
+        // The lower quartile is high only if most probes are slow, which tells a slow member from one with a few
+        // slow peers.
         let quartile = *times.get(times.len() / 4)?;
         (times.len() >= MIN_PERIODS && quartile >= self.pace.slow() / 2).then_some(quartile)
     }

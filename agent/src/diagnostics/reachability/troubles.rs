@@ -36,7 +36,7 @@ pub(super) fn list(evidence: &Evidence) -> Vec<MemberTrouble> {
         unreached[path.to].insert(path.from);
     }
     for (peer, others) in evidence.peers.iter().zip(&unreached) {
-        // Of the two ends of a broken path, the one with more of them is nearer to the cause.
+        // Of the two ends of a broken path, the one with more broken paths is more likely the cause.
         let is_nearer = |other: &usize| others.len() >= unreached[*other].len();
         if peer.contact == Contact::Silent {
             add(&peer.name, "silent", "it did not answer");

@@ -57,7 +57,8 @@ impl Drains {
                 file.insert(format!("{DETAILS_PREFIX}{id}"), json);
             }
         }
-        // Such a key could be that of a definition, and earlier releases have no such ids.
+        // An id with a slash could collide with the key of a definition. Earlier releases have no such ids, so they
+        // need no entry.
         file.retain(|key, _| key.starts_with(DETAILS_PREFIX) || !key.contains('/'));
         file
     }

@@ -144,7 +144,8 @@ impl Task {
         let installed = last.clone().filter(|_| backoff.is_none());
         let Wait { quiet, most } = self.template.wait;
         let mut due = backoff.map(|it| Instant::now() + it);
-        // The file waits too: a program may watch it, or another template may have it reloaded.
+        // The splay delays the file and not only the command, because a program may watch the file, or another
+        // template may reload it.
         let splay = match backoff.is_none() && self.template.destination.exists() {
             true => self.template.splay.mul_f64(fastrand::f64()),
             false => Duration::ZERO,

@@ -152,7 +152,7 @@ impl Log {
     /// falls [`KEPT`] lines behind loses the oldest.
     #[must_use]
     pub fn subscribe(&self) -> (Vec<Line>, broadcast::Receiver<Line>) {
-        // Under the lock, so that no line comes twice or is missed.
+        // Subscribe under the lock, so that no line comes twice or is missed.
         let state = self.state();
         let receiver = self.shared.monitors.subscribe();
         (state.kept.iter().cloned().collect(), receiver)

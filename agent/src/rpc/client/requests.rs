@@ -413,7 +413,7 @@ impl Client {
     pub async fn stop(&self, handle: u64) -> Result<(), ClientError> {
         let request = msg::StopRequest { stop: handle };
         self.execute(command::STOP, &request).await?;
-        // Only now: until the agent has answered, records of it can still arrive.
+        // Remove the subscription only now, because its records can arrive until the agent has answered.
         if let Some(waiting) = lock(&self.waiting).as_mut() {
             waiting.remove(&handle);
         }

@@ -47,7 +47,7 @@ records! {
         "Member" => member: String,
         /// `wrong-key`, `stalling`, `slow`, `lossy`, `unstable`, `silent` or `broken-paths`.
         "Cause" => cause: String,
-        /// What shows it, as a clause.
+        /// The evidence, as a clause.
         "Detail" => detail: String,
     }
 

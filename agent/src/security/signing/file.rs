@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 /// Like [`load_text`], but replaces bytes that are not UTF-8.
 pub(super) fn read(what: &'static str, path: &Path) -> Result<Zeroizing<String>, FileError> {
     load_text(what, path).or_else(|error| match error.reason {
-        // Its size was checked, and a regular file can be read again.
+        // `load_text` has checked the size, and a regular file can be read a second time.
         FileErrorReason::NotJson(NotJson::CodePage { .. }) if path.is_file() => {
             let bytes = Zeroizing::new(std::fs::read(path).map_err(|_| error)?);
             let text = String::from_utf8_lossy(bytes.strip_prefix(BOM).unwrap_or(&bytes));

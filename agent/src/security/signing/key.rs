@@ -49,7 +49,7 @@ pub(crate) fn sign(key: &Path, cluster: &str, message: &Message<'_>) -> Result<V
             .ok()
             .map(|it| it.algorithm()),
     };
-    // Before any passphrase prompt.
+    // Refuse an unsupported key before asking for its passphrase.
     if let Some(other) = public.clone().filter(|it| *it != Algorithm::Ed25519) {
         return Err(SignError::Algorithm(other));
     }

@@ -100,7 +100,7 @@ impl Message<'_> {
         field(self.payload);
         match &self.kind {
             Kind::Event { coalesce } => field(&[u8::from(*coalesce)]),
-            // Its length tells this field from the first one of the other kinds.
+            // The length of this marker distinguishes it from the first field of the other kinds.
             Kind::Rollout { scope } => {
                 field(b"rollout");
                 field(scope.as_bytes());

@@ -67,7 +67,7 @@ impl ReplayGuard {
             }
         };
         guard.floor = stored.max(in_file).unwrap_or(now);
-        // The commits that a store lacks may have had later signatures.
+        // An incomplete store may have lost commits with later signatures, so refuse all that were made until now.
         if store.status().incomplete {
             guard.floor = guard.floor.max(now);
         }

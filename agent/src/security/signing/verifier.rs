@@ -225,7 +225,7 @@ impl Verifier {
                 &query.name,
                 &mut query.payload,
             ),
-            // It only reorders events that have been verified.
+            // This event needs no check, because it only reorders events that have been verified.
             Event::UserEventDated(copy) => {
                 if let Some((plain, _)) = self.policy().and(Trailer::split(&copy.payload)) {
                     copy.payload = plain.into();

@@ -216,7 +216,7 @@ impl Connection {
     }
 
     async fn body<T: Decode>(&mut self) -> Result<T, Closed> {
-        // It belongs to the header, even if none of it is here yet.
+        // The request has begun with its header, so the deadline runs even before the body's first byte.
         self.deadline.get_or_insert_with(in_time);
         let value = self.next_value().await?;
         let value = value.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;

@@ -63,7 +63,7 @@ impl Output {
         body: Option<&(dyn Encode + Sync)>,
     ) -> io::Result<()> {
         let bytes = response(seq, error, body.map(|body| body as &dyn Encode));
-        // It may list keys.
+        // The response may list keys, so it is wiped after the write.
         self.write(&Zeroizing::new(bytes)).await
     }
 

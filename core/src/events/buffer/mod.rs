@@ -186,7 +186,7 @@ impl EventBuffer {
             self.contact = Contact::Now;
             let last = self.by_time.last_key_value();
             if last.is_some_and(|(last, _)| last.after(1) < reach) {
-                // The cluster is so far ahead that these events cannot be from it.
+                // The cluster's clock is far ahead of the buffered events, so they are not from this cluster.
                 self.by_time.clear();
                 self.bytes = 0;
                 self.digest = 0;

@@ -164,7 +164,8 @@ impl EventLog {
         if last <= self.last(origin) {
             return;
         }
-        // A restarted peer knows no ages, so others must tell whether the events predate the floor.
+        // A restarted peer does not know the age of its events. Without an age this stays a gap, so that another
+        // peer can tell whether the events predate the floor.
         let seen = seen_at(age, now);
         let predates_floor = last < self.floor && age.is_some() && !self.is_after_floor(seen);
         if evicted || predates_floor {

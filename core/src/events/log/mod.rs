@@ -209,7 +209,7 @@ impl EventLog {
             while let Some(gap) = self.gaps.get(&origin)
                 && gap.since + timeout <= now
             {
-                // Giving up is not progress: a later gap keeps its own age.
+                // Skipping a gap is not progress, so it does not restart the timeout of the next gap.
                 let since = gap.since;
                 self.skip(origin, gap.end(), gap.end_seen(), since);
             }

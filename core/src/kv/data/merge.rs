@@ -54,7 +54,7 @@ impl NodeState {
             next.insert(change, now);
         }
         if delta.since == LamportTime::ZERO {
-            // A whole state comes without tombstones.
+            // A full state has no tombstones, so every key that it omits has been removed.
             let named: SortedSet<&str> = changes.iter().map(|it| it.key).collect();
             next.entries.retain(|key, _| named.contains(&**key));
             next.floor = delta.upto;

@@ -52,7 +52,7 @@ pub(super) fn infer(evidence: &Evidence, cases: &[Case]) -> Vec<Outage> {
         for outage in unreachable(evidence, cases, &sides, &outages) {
             merge(&mut outages, outage);
         }
-        // What this attempt did not explain stays unexplained.
+        // Drop this failure even if no outage explains it, so that it is not tried again.
         open.retain(|it| it.member != first.member || it.suspected > first.failed);
     }
     for outage in outages.iter_mut().filter(|it| it.kind == Kind::Stop) {

@@ -47,7 +47,7 @@ pub(crate) struct Journey {
     pub(crate) reached: usize,
     /// The longest time for which any receiver that is no longer waiting has waited.
     pub(crate) longest: Duration,
-    /// That receiver.
+    /// The receiver that has waited for `longest`.
     slowest: Option<usize>,
     key: Key,
     write: Option<Write>,

@@ -130,7 +130,8 @@ impl Sample {
         }
         for (index, peers) in world.converged_replicas().unwrap_or_default().1 {
             let first = peers[0];
-            // The digest covers incarnations, which a restart with other tags need not raise.
+            // The digest covers incarnations, but a restart can change tags without raising one, so compare the
+            // tags too.
             let record = |node: &Node| {
                 let tags = node.member(world.name(index)).map(|it| it.tags());
                 (node.members_digest(), tags)

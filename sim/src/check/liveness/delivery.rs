@@ -133,7 +133,8 @@ impl Delivery {
             if !world.excuses(Duty::EventInTime, excuse) {
                 let strict = self.within.is_some() && event.tree_only;
                 let met = |it| event.delivered.contains(it) || !strict && event.missed.contains(it);
-                // A split that outlasts the fault is for the check of views to judge.
+                // If a node does not list the sender as alive, the check of views reports that, unless the scenario
+                // sets a deadline.
                 let is_peer = |it| self.within.is_some() || world.lists_alive(it, event.sender);
                 let excuse = |node| {
                     Excuse::first([
@@ -156,7 +157,8 @@ impl Delivery {
 
     /// Closes the events that all nodes account for, and fails on one that was lost silently.
     fn judge_losses(&mut self, world: &World, converged: bool) -> Verdict {
-        // A node dates an event against its restart or join by the age that peers have measured.
+        // A node decides whether an event precedes its start or join from the age that its peers report, so allow
+        // for their clock drift.
         let drift = world.total_drift();
         for id in std::mem::take(&mut self.open) {
             let event = &self.ledger.events[id];

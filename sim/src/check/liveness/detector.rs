@@ -205,7 +205,8 @@ impl Lifeguard {
         if score > before.score && self.lone.applies(world) && nacks_arrive(world, node) {
             bail!("node {index} raised its health score although only one node failed");
         }
-        // A probe of a name that is claimed from a second address blames no node.
+        // Worlds in which a node has moved are left out: a failed probe of a name that is claimed from a second
+        // address does not raise the health score.
         if counters.failed_probes > before.failed_probes
             && received == before.received_before_probe
             && before.score + 1 < world.hosts[index].params.awareness_max

@@ -36,7 +36,7 @@ impl Check for Agreement {
     describe!("undisturbed nodes agree");
 
     fn verify(&mut self, world: &World) -> Verdict {
-        // This counts for all checks that depend on the phase.
+        // This counts the excuses of an unsteady world once, on behalf of all checks that depend on the phase.
         world.excuses(Duty::World, world.unsteadiness());
         let now = world.now();
         let before = std::mem::take(&mut self.wrong_since);

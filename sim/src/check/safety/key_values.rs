@@ -168,7 +168,8 @@ impl Check for KeyValues {
             let Some(histories) = self.histories.get_mut(member) else {
                 continue;
             };
-            // The writes of earlier processes must be gone, which the same comparison shows.
+            // Comparing with the current process's history also shows whether the writes of earlier processes are
+            // gone.
             for history in histories.values_mut() {
                 history.converged = history.models[1..].partition_point(|(at, _)| overdue(*at));
             }

@@ -180,7 +180,8 @@ impl Ledger {
         let mut missed = false;
         let from = self.index.range((times.start, 0, 0)..);
         for &(_, _, id) in from.take_while(|entry| entry.0 < times.end) {
-            // With gossip, a node cannot always tell whether it lost an event.
+            // A node cannot always tell whether it has lost a gossiped event, so only a report about the tree's
+            // events can be wrong.
             covered |= self.events[id].tree_only;
             if !self.events[id].delivered.contains(node) {
                 self.events[id].missed.insert(node);

@@ -162,7 +162,7 @@ mod tests {
             let builder = World::builder(1).nodes(3).joined();
             let mut world = builder.check(Messages::default()).build();
             let (to, payload) = ("node-1", &b"job"[..]);
-            // This one has ended when the check is told of it again, so it never gets another outcome.
+            // The sabotage reports this message as sent again after it has ended, so the check waits in vain for its outcome.
             let id = world.send(0, to, payload).expect("running");
             world.run_for(Duration::from_secs(1)).unwrap();
             if is_sabotaged {

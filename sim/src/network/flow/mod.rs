@@ -165,7 +165,7 @@ impl Flow {
 
     fn record(&mut self, packet: Packet, mut fate: Fate, now: u64) {
         if self.round_trip.is_none() {
-            // A handshake is acknowledged by the next step of it, which has a fate of its own.
+            // The next step of a handshake acknowledges this one, and is delayed or lost separately.
             fate.acked = fate.arrives.map(|delay| delay.saturating_mul(2));
             self.round_trip = fate.acked;
         }

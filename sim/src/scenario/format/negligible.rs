@@ -58,7 +58,7 @@ impl Model {
             Fault {
                 drift: Some(drift), ..
             } => is_brief || drift.ppm.unsigned_abs() <= Host::TOLERATED_PPM,
-            // A queue outlasts its fault, however brief that is.
+            // Duration does not matter here, because the queue that even a brief fault builds up outlasts it.
             Fault {
                 narrow: Some(narrow),
                 ..

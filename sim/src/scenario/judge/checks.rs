@@ -23,7 +23,7 @@ impl Model {
         }
         if self.expect.no_false_failure {
             let strict = FalseFailures::expected(self.excepted());
-            // It includes the rules of the standard one.
+            // The strict check includes the rules of the standard one, and replaces it.
             builder = builder
                 .without(FalseFailures::default().name())
                 .check(strict);

@@ -27,7 +27,7 @@ impl Model {
             Settles::NAME.to_owned(),
             "lasting faults",
         );
-        // A violation that has ended the run comes with the drawn fault.
+        // A violation that has ended the run is reported elsewhere, together with the drawn fault.
         let has_ended = world.was_ended_by(Settles::NAME);
         let violation = world.find_check().and_then(Settles::violation);
         evidence.account.violation = violation.filter(|_| !has_ended).cloned();
@@ -38,7 +38,7 @@ impl Model {
                     "no network fault stayed as it was for over {time}, among healthy nodes"
                 ));
             }
-            // The phase of `endures` makes sure by itself that it is judged.
+            // The phase that `endures` adds reports by itself if it could not be judged.
             _ => evidence.account.met = 1,
         }
         Some(evidence)

@@ -71,7 +71,7 @@ impl Model {
         } else if self.network.loss.0 >= 1.0 && world.len() > 1 {
             let why = "the scenario's network passes nothing, so convergence is undecided";
             evidence.why_untested = Some(why.to_owned());
-        // An audit has drawn its faults and its deadline, so that is no user's expectation.
+        // An audit draws its own faults and deadline, so it may end without any view to judge.
         } else if !has_views && !self.expect.audit {
             let why =
                 "all nodes are down, paused or blocked at the end, so convergence is undecided";

@@ -63,7 +63,7 @@ impl Model {
             ..
         }) = ending.fatal
         {
-            // A check can hold an expectation itself.
+            // If the failed check implements one of the expectations, its failure belongs to that expectation.
             let own = all
                 .iter()
                 .position(|evidence| evidence.expected == expected);

@@ -26,7 +26,7 @@ impl Live {
         let work = scenario.work.iter().filter_map(|work| work.until);
         let last = last.chain(work.map(|until| until.0)).max();
         scenario.lasts = Span(last.unwrap_or_default().max(self.ran).max(SOON));
-        // Its own faults and work need their time, and so do the expectations about them.
+        // Keep the original duration, which the scenario's own faults, work and expectations need.
         if !self.original.faults.is_empty() || !self.original.work.is_empty() {
             scenario.lasts = scenario.lasts.max(self.original.lasts);
         }

@@ -224,7 +224,7 @@ impl Check for Marks {
     describe!(Report::MARKS, OPERATIONS);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
-        // Its counters are about to be lost.
+        // Collect the node's counters now, because they end with its process.
         if let What::Done(Operation::Crash | Operation::Leave) = seen.what {
             self.collect(seen.world, seen.node);
         }

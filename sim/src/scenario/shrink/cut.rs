@@ -42,7 +42,7 @@ impl Model {
             !has_failed && goes_on()
         });
         let mut model = self.clone();
-        // Without the later faults, the deadline for convergence would come too early.
+        // Shrinking drops the faults after the failure, which would move the deadline for convergence forward.
         if has_failed && failed_after(&report) < self.converging_from() && !self.expect.recovers {
             model.expect.converged_within = None;
         }

@@ -52,7 +52,8 @@ impl Model {
         let mut reductions = Reduction::all(&best);
         let mut next = 0;
         let mut in_vain = 0;
-        // After a success it goes on from the same place, because the earlier reductions have just failed.
+        // After a success, continue with the same reduction instead of the first, because the earlier ones have
+        // just failed.
         while in_vain < reductions.len() && tries.tried < limit {
             next %= reductions.len();
             let candidate = reductions[next].of(&best);
@@ -93,7 +94,7 @@ impl Model {
                     seeds.swap(0, nth);
                     return Some(report);
                 }
-                // Without faults, another seed has no more to judge.
+                // A candidate without faults that tests nothing will test nothing with another seed either.
                 let is_untested = report.failure.as_ref().is_some_and(Wrong::is_untested);
                 if is_untested && candidate.faults.is_empty() {
                     break;

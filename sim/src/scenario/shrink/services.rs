@@ -142,7 +142,7 @@ fn victims(fault: &Fault, seed: u64, names: &[String]) -> String {
     };
     match &fault.clone().nodes_mut()[..] {
         [] => String::new(),
-        // A fault's first draw is that of its nodes.
+        // A fault draws its nodes first, so a new generator repeats that choice.
         [only] => format!(
             " of {}",
             list(only.pick(names.len(), &mut draws(seed, fault)))

@@ -128,7 +128,8 @@ pub fn assess(
         let budget = budget(goal, rate);
         if bench.work() >= budget && (rounds >= 2 || is_rough_count(goal, rate)) {
             rare.retain(|stratum| stratum.is_rare_in(others.seconds));
-            // A setting that is not safe stays so. Faults without trials then only raise its upper bound.
+            // Skip these trials for a setting that is already unsafe. The untried faults then only raise the upper
+            // bound of its rate.
             for stratum in rare.iter_mut().filter(|_| rate.low <= goal.per_week) {
                 bench.try_alone(stratum, &silence)?;
             }

@@ -108,7 +108,7 @@ impl Stratum {
     /// Returns `true` if so many simulated seconds have too few whole occurrences to tell their effect.
     pub(super) fn is_rare_in(&self, seconds: f64) -> bool {
         let expected = self.rate * self.nodes.len() as f64 * seconds;
-        // The end of a round cuts an occurrence short.
+        // A long fault also counts as rare, because the end of a round often cuts it short.
         expected < ENOUGH || self.duration(1.0).as_secs_f64() * 10.0 > seconds
     }
 

@@ -78,7 +78,7 @@ impl Model {
         goes_on: &mut dyn FnMut() -> bool,
     ) -> Option<Reading> {
         let observers = self.nodes_among(among, |_| true);
-        // A crash is what there is to detect, so it does not exclude its node as a subject.
+        // Detection is measured on crashed nodes, so a crash does not exclude a node from the subjects.
         let subjects = match figure {
             Figure::Detection => self.nodes_among(among, |fault| !stops_nodes(fault)),
             _ => observers.clone(),

@@ -143,7 +143,7 @@ impl Agent {
         let hosts = self.survey_hosts(&plan, call).await?;
         progress.hosts(&hosts).await;
         self.settle(&mut header).await;
-        // The hosts do not decide the result, because a host does not know of its own relapse.
+        // The result comes from the header, because a host does not know that it became unhealthy after its turn.
         Ok((header.result, tally(&hosts)))
     }
 

@@ -117,7 +117,7 @@ impl Doubt {
         for missing in self.missing.values_mut() {
             let host = &missing.host;
             let agent_gone = result(host.addr) == Some(Dialled::Refused);
-            // It has left or crashed while this node was stopped.
+            // The member has left or crashed while this node was stopped.
             if agent_gone && missing.remembered {
                 missing.kept = None;
                 continue;

@@ -85,7 +85,7 @@ fn options(probe: &HttpProbe, peer: SocketAddr) -> String {
     }
     set("header", "Content-Type:");
     probe.header_lines().iter().for_each(|it| set("header", it));
-    // It is last, because curl ends a line at a NUL, and only a body can have one.
+    // The body comes last, because curl ends a line at a NUL, which only a body can contain.
     if !probe.body.is_empty() {
         set("data-raw", &probe.body);
     }

@@ -71,7 +71,7 @@ impl Connection {
         self.read_only = rights == Rights::Read;
         self.output.hide_secrets(self.read_only);
         if self.read_only {
-            // No query waits for the streams that it already has.
+            // A read-only client cannot respond, so queries must stop waiting for its existing streams.
             self.responder = self.agent.responders.add();
         }
     }

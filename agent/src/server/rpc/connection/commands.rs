@@ -256,7 +256,8 @@ impl Connection {
         if let Some(Subscription { stop, ended }) = self.subscriptions.remove(&request.stop) {
             self.responder.stop_stream(request.stop);
             drop(stop);
-            // So that no record comes after the answer. It ends by being dropped.
+            // Wait for the stream to end, so that no record follows the answer. The channel reports that by
+            // closing.
             let _ = ended.await;
         }
         if self.monitor == Some(request.stop) {

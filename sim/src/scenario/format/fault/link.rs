@@ -105,7 +105,7 @@ impl Links {
         let mut network = self.within(base);
         let mut differs = network != *base;
         if self.traffic == Traffic::Streams {
-            // Streams adapt to the MTU of the network, but not to one of their own.
+            // Streams adapt to the network's MTU, so they keep only an MTU that this fault sets.
             network.mtu = self.mtu;
             differs |= self.mtu.is_some();
         }

@@ -67,7 +67,7 @@ impl Impact {
                 .flat_map(|episode| [episode.from, episode.until]),
         );
         if model.expect.recovers {
-            // What follows has faults of its own.
+            // The last period ends here, because the steps that `recovers` adds have faults of their own.
             borders.push(borders.iter().copied().fold(model.lasts.0, Ord::max));
         }
         Self {
