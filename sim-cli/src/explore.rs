@@ -53,6 +53,11 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     let mut results = run_seeds(args, &scenarios, subject)?;
     let verdict = args.conclusion.conclude(&mut results, &gate);
     if let Some(path) = &args.resume {
+        // This attempt may pass with an exhausted budget, but `merge` must wait for the rest.
+        if results.seeds.len() < results.wanted {
+            results.unfinished.clone_from(&results.parts);
+            results.drop_finished();
+        }
         replace(Path::new(path), &(json(&results) + "\n"))?;
     }
     let verdict = verdict?;

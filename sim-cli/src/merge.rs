@@ -49,6 +49,10 @@ pub(crate) fn merge(args: &Args) -> Result<Verdict, BadInput> {
     let missing = merged.missing().into_iter();
     merged.gaps = Vec::from_iter(missing.map(|part| format!("{part} is in none of the files")));
     merged.note_unfinished();
+    let (ran, wanted) = (merged.seeds.len(), merged.wanted);
+    if ran < wanted && merged.gaps.is_empty() {
+        errln!("stopped early: {ran} of {wanted} seeds run");
+    }
     // Merging must not lose a verdict, unless it reaches its own.
     if !gate.has_baseline() {
         let advice = "give `merge` the --baseline, to judge all seeds together";

@@ -132,3 +132,23 @@ fn the_rest_of_an_interrupted_shard_of_a_list_completes_it_in_a_merge() {
         assert_eq!(code, Some(wanted), "{files}: {errors}");
     }
 }
+
+#[test]
+fn a_merge_fails_while_a_budget_has_left_seeds_to_resume() {
+    let dir = directory();
+    let at = dir.path();
+    write(at, "s.toml", CALM);
+    command(at, "explore s.toml --seeds 0..1 --resume r.json");
+    let cut_short = "explore s.toml --seeds 0..100000000 --budget 100ms --resume r.json --json";
+    let (code, printed, errors) = command(at, cut_short);
+    assert_eq!(code, Some(0), "{errors}");
+    let (code, _, errors) = command(at, "merge r.json");
+    assert_eq!(code, Some(1), "{errors}");
+    assert!(errors.contains("was interrupted"), "{errors}");
+
+    // Without a file to resume, the budget is the intended end.
+    write(at, "printed.json", &printed);
+    let (code, _, errors) = command(at, "merge printed.json");
+    assert_eq!(code, Some(0), "{errors}");
+    assert!(errors.contains("stopped early"), "{errors}");
+}
