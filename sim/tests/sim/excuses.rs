@@ -197,3 +197,56 @@ fn work_that_a_paused_node_never_sends_is_counted() {
         "{found}"
     );
 }
+
+#[test]
+fn a_write_that_is_obsolete_only_after_its_deadline_has_missed_it() {
+    let cut = "lasts = '10s'\ncluster = { nodes = 4, joined = true }
+        fault = [{ partition.side = '2..' }]\nexpect.state_visible_within = '150ms'";
+    let once = "until = '3s', every = '2s'";
+    let expired = |millis: u32| {
+        format!("work = [{{ from = '2s', {once}, state = {{ nodes = 0, ttl = '{millis}ms' }} }}]")
+    };
+    let deleted = |millis: u32| {
+        format!(
+            "work = [
+                {{ from = '2s', {once}, state = {{ nodes = 0, keys = 1 }} }},
+                {{ from = '2s {millis}ms', {once}, state = {{ nodes = 0, keys = 1, delete = 1.0 }} }},
+            ]"
+        )
+    };
+    for (early, late) in [(expired(100), expired(500)), (deleted(100), deleted(500))] {
+        assert!(run(cut, &early).held(), "{early}");
+        assert!(found(&run(cut, &late)).contains("node 2 lacks"), "{late}");
+    }
+}
+
+#[test]
+fn a_crash_that_concerns_only_excepted_nodes_decides_nothing() {
+    let crash = "fault = [{ at = '5s', power_off.nodes = 0 }]\nexpect.detected_within = '30s'";
+    for except in ["0", "'1..'"] {
+        let report = run(TWELVE, &format!("{crash}\nexpect.except = {except}"));
+        assert!(found(&report).contains("undecided"), "{except}: {report}");
+    }
+    let report = run(TWELVE, &format!("{crash}\nexpect.except = 1"));
+    assert!(report.held(), "{report}");
+}
+
+#[test]
+fn a_key_operation_that_never_begins_does_not_pass() {
+    let start = "lasts = '40s'\ncluster = { nodes = 4, joined = true, keys = ['old'] }
+        expect.keys_done_by_all = true";
+    let with = |fault: &str| {
+        let faults = format!(
+            "fault = [
+                {{ at = '1s', rotate = {{ by = 0, install = 'new' }} }},
+                {{ at = '20s', rotate = {{ by = 1, use = 'new' }} }},
+                {{ at = '19900ms', for = '200ms', {fault} }},
+            ]"
+        );
+        run(start, &faults)
+    };
+    for fault in ["pause.nodes = 1", "crash.nodes = 1"] {
+        assert!(found(&with(fault)).contains("only 1 of 2 began"), "{fault}");
+    }
+    assert!(with("pause.nodes = 2").held());
+}

@@ -123,7 +123,10 @@ impl Book {
                 if world.uses_native_wire(seen.node) =>
             {
                 let owner = (scope != StateScope::Cluster).then_some(seen.node);
-                for (key, value, _) in batch.iter() {
+                for (key, value, ttl) in batch.iter() {
+                    if value.is_none() {
+                        self.on_deletion(owner, key, seen.at);
+                    }
                     let write = self.writes.add(seen.node, owner, key, value);
                     let lacks = |node| {
                         let is_peer = node != seen.node && world.uses_native_wire(node);
@@ -132,6 +135,7 @@ impl Book {
                     let work = Work::new(seen, Key::Write(owner), key, lacks);
                     self.add(Work {
                         write: Some(write),
+                        obsolete_at: ttl.map(|ttl| seen.at + ttl),
                         ..work
                     });
                 }
@@ -199,13 +203,44 @@ impl Book {
         });
     }
 
+    /// Records that the open writes of a key are obsolete from now on.
+    fn on_deletion(&mut self, owner: Owner, key: &str, now: Instant) {
+        for serial in self.serials(Key::Write(owner)) {
+            if let Some(work) = self.open.get_mut(&serial)
+                && work.name == key
+            {
+                work.obsolete_at = Some(work.obsolete_at.map_or(now, |at| at.min(now)));
+            }
+        }
+    }
+
     /// Releases the nodes for which a write has become obsolete without a change of their copy, as by a deletion.
-    fn drop_if_obsolete(&mut self, world: &World, serial: u64) -> Option<()> {
-        let work = self.open.get_mut(&serial)?;
+    /// Those whose deadline had passed by then have missed it.
+    fn drop_if_obsolete(&mut self, scene: Scene<'_>, serial: u64) -> Option<()> {
+        let Scene { world, terms } = scene;
+        let work = self.open.get(&serial)?;
         let write = work.write.as_ref()?;
-        let lacks = |&node: &usize| !self.writes.is_visible(write, node, world);
-        work.waiting = work.waiting.iter().filter(lacks).collect();
+        let obsolete_at = work.obsolete_at.filter(|&at| at <= world.now());
+        let was_overdue = |node| {
+            obsolete_at.is_some_and(|at| {
+                let standing = terms.standing(world, self.claim(work, node));
+                matches!(standing, Standing::Due(due) if due < at)
+            })
+        };
+        let owes = |&node: &usize| !self.writes.is_visible(write, node, world) || was_overdue(node);
+        let waiting = work.waiting.iter().filter(owes).collect();
+        self.open.get_mut(&serial)?.waiting = waiting;
         Some(())
+    }
+
+    fn claim(&self, work: &Work, node: usize) -> Claim {
+        Claim {
+            kind: self.kind,
+            origin: work.origin,
+            node,
+            since: work.at,
+            bound: self.bound,
+        }
     }
 
     /// Records that a node has the work with this key that `matches` selects.
@@ -291,10 +326,11 @@ impl Book {
                 .take_while(is_late)
                 .map(|(&serial, _)| serial),
         );
+        let scene = Scene { world, terms };
         for serial in late {
-            self.drop_if_obsolete(world, serial);
+            self.drop_if_obsolete(scene, serial);
             for node in self.open[&serial].owing() {
-                self.judge_node(Scene { world, terms }, serial, node, has_ended);
+                self.judge_node(scene, serial, node, has_ended);
             }
             self.close_if_settled(serial);
         }
@@ -304,14 +340,7 @@ impl Book {
         let Scene { world, terms } = scene;
         let now = world.now();
         let work = &self.open[&serial];
-        let claim = Claim {
-            kind: self.kind,
-            origin: work.origin,
-            node,
-            since: work.at,
-            bound: self.bound,
-        };
-        let (excuse, due) = match terms.standing(world, claim) {
+        let (excuse, due) = match terms.standing(world, self.claim(work, node)) {
             Standing::Excused(excuse) => (Some(excuse), now),
             _ if work.rejoining.contains(node) => (Some(Excuse::Rejoining), now),
             Standing::Postponed(excuse) if has_ended => (Some(excuse), now),

@@ -27,6 +27,8 @@ pub(super) struct Work {
     /// The name of an event or a query, or the key of a write.
     pub(super) name: String,
     pub(super) write: Option<Write>,
+    /// When a write expires, or when its key was first deleted after it.
+    pub(super) obsolete_at: Option<Instant>,
     /// The nodes that have yet to get it, or whose response has yet to arrive.
     pub(super) waiting: NodeSet,
     /// The nodes whose ack has yet to arrive.
@@ -64,6 +66,7 @@ impl Work {
             origin,
             name: name.to_owned(),
             write: None,
+            obsolete_at: None,
             rejoining: waiting.iter().filter(is_rejoining).collect(),
             waiting,
             unacked: NodeSet::default(),

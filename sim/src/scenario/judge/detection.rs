@@ -32,7 +32,8 @@ impl Detection {
         }
     }
 
-    /// Returns the crashes that were noticed late, or have not been noticed by the end of the run.
+    /// Returns the crashes that were noticed late, or have not been noticed by the end of the run. A detection
+    /// by an excepted node, or of one, meets no obligation.
     pub(super) fn account(&self, world: &World) -> Account {
         let mut ended = self.clone();
         for (node, host) in world.hosts.iter().enumerate() {
@@ -129,11 +130,14 @@ impl Check for Detection {
         if let What::Event(Event::Member(change)) = seen.what
             && change.kind == MemberEventKind::Failed
             && let Some(node) = seen.world.index_of(change.member.name())
-            && self.overdue(seen.world, node).is_some()
+            && seen.world.state(node) == State::Down
             && !self.except.contains(seen.node)
             && !self.except.contains(node)
         {
-            self.missed(seen.world, seen.node, node);
+            match self.overdue(seen.world, node) {
+                Some(_) => self.missed(seen.world, seen.node, node),
+                None => self.account.met += 1,
+            }
         }
         Ok(())
     }

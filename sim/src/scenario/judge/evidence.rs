@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::deadlines::EXCEPT;
 use super::detection::Detection;
-use super::keys::KeyOperations;
 use super::marked::Marked;
 use super::missing::Missing;
 use crate::World;
@@ -99,14 +98,6 @@ impl Model {
                 kept_by(world, Missing::account),
             );
         }
-        if expect.keys_done_by_all {
-            add(
-                "keys_done_by_all",
-                "key operations are done by all members".to_owned(),
-                "key operations",
-                kept_by(world, |check: &KeyOperations| check.account(world)),
-            );
-        }
         if let Some(bound) = expect.caught_up_within {
             add(
                 "caught_up_within",
@@ -117,7 +108,6 @@ impl Model {
         }
         if let Some(bound) = expect.detected_within {
             let mut account = kept_by(world, |check: &Detection| check.account(world));
-            account.met = report.tally("crashes noticed").unwrap_or(0);
             let slowest =
                 quantile(&report.noticed_last, 1.0).filter(|time| *time > bound.0.as_secs_f64());
             if let Some((violation, slowest)) = account.violation.as_mut().zip(slowest) {
@@ -132,6 +122,7 @@ impl Model {
             let subjects = "work or crashes between healthy pairs";
             add("pairs", Pairs::NAME.to_owned(), subjects, account);
         }
+        all.extend(self.key_evidence(world));
         all.extend(self.settling_evidence(world, report));
         all
     }

@@ -2,9 +2,11 @@
 
 use serf_core::{Instant, KeyReport, Outcome};
 
-use super::evidence::listed;
+use super::evidence::{Evidence, listed};
 use crate::World;
 use crate::check::{Account, Check, Observation, Operation, Verdict, What, describe};
+use crate::scenario::format::fault::Fault;
+use crate::scenario::format::model::Model;
 
 /// Counts the key operations that have begun, so that one without an outcome is noticed.
 #[derive(Debug, Default)]
@@ -14,8 +16,37 @@ pub(super) struct KeyOperations {
     failed_at: Option<Instant>,
 }
 
+impl Model {
+    /// Returns the number of key operations that the scenario gives to nodes.
+    pub(super) fn rotations(&self) -> u64 {
+        let kinds = self.faults.iter().map(Fault::kind);
+        kinds.filter(|&kind| kind == "rotate").count() as u64
+    }
+
+    /// Returns the evidence for `keys_done_by_all`, which an operation that never began leaves undecided.
+    pub(super) fn key_evidence(&self, world: &World) -> Option<Evidence> {
+        self.expect.keys_done_by_all.then_some(())?;
+        let check = world.find_check::<KeyOperations>();
+        let mut evidence = Evidence::new(
+            "keys_done_by_all",
+            "key operations are done by all members".to_owned(),
+            "key operations",
+        );
+        evidence.account = check.map(|it| it.account(world)).unwrap_or_default();
+        let (begun, wanted) = (check.map_or(0, |it| it.begun), self.rotations());
+        if begun < wanted {
+            evidence.account.met = 0;
+            evidence.why_untested = Some(format!(
+                "only {begun} of {wanted} began, so the expectation is undecided: the node `by` of each \
+                 `rotate` must be running, and neither be paused nor have left"
+            ));
+        }
+        Some(evidence)
+    }
+}
+
 impl KeyOperations {
-    pub(super) fn account(&self, world: &World) -> Account {
+    fn account(&self, world: &World) -> Account {
         let mut account = Account::default();
         for (node, host) in world.hosts.iter().enumerate() {
             for (_, outcome) in &host.outcomes {

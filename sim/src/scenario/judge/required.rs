@@ -153,13 +153,17 @@ impl Model {
         }
         if let Some(bound) = expect.detected_within {
             let what = format!("crashes are noticed within {bound}");
-            add("detected_within", &what, &slowest(&report.noticed_last));
+            let mut found = slowest(&report.noticed_last);
+            if expect.except.is_some() {
+                found += ", including the excepted nodes";
+            }
+            add("detected_within", &what, &found);
         }
         if expect.keys_done_by_all {
             add(
                 "keys_done_by_all",
                 "key operations are done by all",
-                &"passed",
+                &format!("{} judged", self.rotations()),
             );
         }
         if expect.pairs {
