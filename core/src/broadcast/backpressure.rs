@@ -28,7 +28,7 @@ impl Broadcast {
             let is_late = || link.queue_age(cx.now) > cx.params.probe_interval;
             Some(link.backlog(cx)? > CONGESTED_BYTES || is_late())
         };
-        // A gateway that is slow by itself has already been passed over, so this is the link to its site.
+        // A forwarder that is slow by itself has already been passed over, so this is the link to its site.
         let is_slow_site = |child: &Child| {
             let is_remote = |site| site != tree::site(members.own(cx).profile.position);
             child.site.is_some_and(is_remote)

@@ -214,7 +214,8 @@ impl Broadcast {
         // Each batch changes the ring, and a leaf should not sort it again just to find no children.
         let is_leaf =
             received.members == 0 && Payload::decode(payload).is_some_and(|it| it.is_batch());
-        if span == 0 || is_leaf || payload.len() > largest_piece(cx) {
+        // A parent may have missed the declaration of a starved node. It takes back a range that the ack does not cover.
+        if span == 0 || is_leaf || cx.is_starved() || payload.len() > largest_piece(cx) {
             return 0;
         }
         let ring = self.ring.view(members.table());

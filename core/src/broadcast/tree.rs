@@ -48,14 +48,17 @@ pub(super) fn cover(
     let mut children = Vec::new();
     for (mut members, last) in ring.split(sector) {
         let mut child = ring.get(members.start);
-        let first = members.start;
+        let mut untried = NEIGHBOURS;
         while members.len() > 1 {
             let next = ring.get(members.start + 1);
             // A sector cannot separate two members at one position, so this node sends to both.
             let shares_position = next.profile.position == child.profile.position;
             // If the first member's neighbours are slow too, so is the path to all of them.
-            let successors = (members.start + 1..members.end.min(first + 1 + NEIGHBOURS))
-                .map(|index| ring.get(index));
+            // The delay of an ailing member says nothing about the path to its neighbours.
+            let successors = (members.start + 1..members.end)
+                .map(|index| ring.get(index))
+                .filter(|member| !cx.is_ailing(member.profile.addr))
+                .take(untried);
             let yields_range = shares_position || is_slower(child, successors, links, cx);
             if !yields_range {
                 break;
@@ -63,6 +66,7 @@ pub(super) fn cover(
             links.push(Peer::member(&child.profile, cx), item.clone(), cx);
             members.start += 1;
             child = next;
+            untried = untried.saturating_sub(usize::from(!cx.is_ailing(child.profile.addr)));
         }
         let rest = Sector {
             after: child.profile.position,
@@ -81,10 +85,10 @@ pub(super) fn cover(
         let is_silent = || links.get(child.profile.id).is_some_and(Link::is_silent);
         if child.state() == State::Alive || !is_silent() {
             let own_site = site(child.profile.position);
-            let is_gateway = copy.members > 0 && site(ring.position(members.start + 1)) == own_site;
+            let is_entry = copy.members > 0 && site(ring.position(members.start + 1)) == own_site;
             children.push(Child {
                 id: child.profile.id,
-                site: is_gateway.then_some(own_site),
+                site: is_entry.then_some(own_site),
             });
             links.push(Peer::member(&child.profile, cx), copy, cx);
         }

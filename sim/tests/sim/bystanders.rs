@@ -57,3 +57,52 @@ fn two_members_that_pause_together_hardly_delay_the_detection_of_a_third() {
         ]";
     holds(text, 3);
 }
+
+#[test]
+fn hasty_members_shorten_no_default_tolerance_in_a_large_cluster() {
+    let text = "lasts = '15s'
+        cluster = { nodes = 60, joined = true }
+        expect.pairs = true
+        variant = [{ nodes = '0..10', detection_time = '2s' }]
+        fault = [{ at = '5s', for = '6s', pause.nodes = [20, 30, 40] }]";
+    holds(text, 5);
+}
+
+#[test]
+fn distant_members_delay_no_bypass_when_a_partition_begins() {
+    let text = "lasts = '60s'
+        cluster = { nodes = 40, joined = true }
+        expect.pairs = true
+        work = [{ every = '200ms', from = '20s', until = '50s', event.nodes = '2..20' }]
+        fault = [
+            { link = { side = [0, 1], latency = '700ms' } },
+            { at = '25s', for = '30s', partition.side = '30..' },
+        ]";
+    holds(text, 3);
+}
+
+#[test]
+fn starved_neighbours_forward_no_events_to_others() {
+    let text = "lasts = '50s'
+        cluster = { nodes = 60, joined = true }
+        expect.pairs = true
+        work = [{ every = '100ms', from = '15s', until = '45s', event.nodes = '0..10' }]
+        fault = [{ for = '50s', starve.nodes = [10, 11, 12, 25, 26, 27, 40, 41, 42, 43, 50, 51] }]";
+    holds(text, 5);
+}
+
+#[test]
+fn early_timeouts_do_not_fill_the_slow_link_to_a_small_site() {
+    // Without tags, probes have to show the distance first.
+    for (has_tags, from) in [(false, "20s"), (true, "0s")] {
+        let text = format!(
+            "lasts = '60s'
+            cluster = {{ nodes = 43, joined = true, region_tags = {has_tags} }}
+            network.regions = {{ nodes = [12, 31], distances = [['1ms', '60ms'], ['60ms', '1ms']] }}
+            expect.delivered_to_all_within = '2s'
+            work = [{{ every = '500ms', from = '{from}', until = '55s', event.payload = 10 }}]
+            fault = [{{ link = {{ side = '0..12', bytes_per_second = 16000 }} }}]"
+        );
+        holds(&text, 5);
+    }
+}

@@ -84,3 +84,16 @@ fn random_scenarios_with_sick_members_are_valid_and_pass_when_none_is_sick() {
         assert!(report.held(), "{report}");
     }
 }
+
+#[test]
+fn late_work_is_excused_only_if_over_a_quarter_of_the_members_are_sick() {
+    let with_sick = |nodes: &str| {
+        let slow = format!("{{ for = '60s', slow = {{ nodes = '{nodes}', per_input = '30ms' }} }}");
+        run(&slow, "config.query_response_size_limit = 1")
+    };
+    let few = with_sick("8..11");
+    assert!(few.to_string().contains("did not answer"), "{few}");
+    let many = with_sick("7..11");
+    let excused = many.tally("work between pairs: over a quarter of the members were sick");
+    assert!(excused > Some(0), "{many}");
+}

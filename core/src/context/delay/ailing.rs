@@ -38,6 +38,8 @@ pub(super) struct Ailing {
     latest: Option<SocketAddr>,
     /// When the last late ack has come. Those that end one pause count once.
     late_at: Instant,
+    /// When a tick has last come late.
+    late_tick_at: Option<Instant>,
     /// The timeouts that members have asked for, including this node.
     declared: SortedMap<SocketAddr, Allowance>,
     /// The delay that this node has last asked for, until it is time to ask again.
@@ -84,6 +86,7 @@ impl Cx {
     #[inline]
     pub(crate) fn on_late_tick(&mut self, late: Duration) {
         if late > self.params.probe_timeout / 2 && self.allows_for_delays() {
+            self.delays.ailing.late_tick_at = Some(self.now);
             let is_stall = late >= self.params.probe_interval;
             self.delays.ailing.add(late, if is_stall { 4 } else { 2 });
         }
@@ -99,6 +102,13 @@ impl Cx {
     #[inline]
     pub(crate) fn is_ailing(&self, member: SocketAddr) -> bool {
         self.declared_delay(member).is_some()
+    }
+
+    /// Returns `true` if this node is ailing because it does not get to run. Its ack is then no promise to forward in time.
+    #[inline]
+    pub(crate) fn is_starved(&self) -> bool {
+        let is_recent = |at| self.now.since(at) < self.params.probe_interval * PEER_MEMORY_PROBES;
+        self.delays.ailing.late_tick_at.is_some_and(is_recent) && self.is_ailing(self.addr)
     }
 
     /// Returns the timeout to ask a cluster of `members` for, if this node is ailing and has to declare that.

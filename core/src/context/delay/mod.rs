@@ -5,7 +5,7 @@
 //!
 //! - for a whole site, from the late acks of two of its members until a prompt ack of any;
 //! - for the other side of a partition that has just healed;
-//! - for all, while so many members are suspects that a network fault is likely;
+//! - for the probes and suspicions of all, while so many members are suspects that a network fault is likely;
 //! - for suspects, just after several peers have become late.
 //!
 //! The files are:
@@ -243,9 +243,11 @@ impl Cx {
         self.reap_declarations();
     }
 
-    /// Returns the round trip to assume for a peer that has not answered yet.
+    /// Returns the round trip to assume for a peer that has not answered yet. A site that has not been probed counts as
+    /// distant, because early timeouts would flood a slow link with copies.
     pub(crate) fn usual_round_trip(&self, to: Place) -> Duration {
-        self.delays.records.round_trip(to.region)
+        let usual = self.delays.records.round_trip(to.region);
+        usual.unwrap_or(self.params.probe_timeout / 4)
     }
 
     /// Returns how long an ack from a peer may take because of queues. It is zero unless acks have been late.
@@ -255,13 +257,20 @@ impl Cx {
             true => self.params.probe_interval * EXPECTED_LAG_PROBES,
             false => Duration::ZERO,
         };
-        self.measured_delay(to).max(expected)
+        self.peer_delay(to.addr)
+            .max(self.site_delay(to))
+            .max(expected)
     }
 
-    /// Returns the part of the [delay](Self::delay) that acks have shown.
+    /// Returns the part of the [delay](Self::delay) that applies to a link. An outage adds nothing to it, because the members
+    /// behind a silent forwarder would wait for the delay of others.
     #[inline]
-    pub(crate) fn measured_delay(&self, to: Place) -> Duration {
-        self.peer_delay(to.addr).max(self.site_delay(to))
+    pub(crate) fn link_delay(&self, to: Place) -> Duration {
+        let site = match to.is_across {
+            true => self.site_delay(to),
+            false => self.delays.records.of_site(to.region, self.now),
+        };
+        self.peer_delay(to.addr).max(site)
     }
 
     /// Returns the part of the [delay](Self::delay) that a peer's own acks have shown, or that it has declared.

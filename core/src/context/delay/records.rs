@@ -21,7 +21,7 @@ const MAX_SITES: usize = 32;
 #[derive(Debug, Clone, Saved)]
 struct Site {
     region: u16,
-    /// The round trip that about a third of the probes exceed.
+    /// The round trip that about one probe in nine exceeds.
     round_trip: Duration,
     /// The delay of its late peers since the last prompt ack from any of its members.
     queue: SharedDelay,
@@ -64,11 +64,9 @@ impl Records {
         self.shared.at(now)
     }
 
-    /// Returns the usual round trip to a site. One that has not been probed counts as the most distant.
-    pub(super) fn round_trip(&self, region: u16) -> Duration {
-        let all = self.sites.iter().map(|site| site.round_trip);
-        let known = self.site(region).map(|site| site.round_trip);
-        known.or_else(|| all.max()).unwrap_or_default()
+    /// Returns the usual round trip to a site, unless it has no record.
+    pub(super) fn round_trip(&self, region: u16) -> Option<Duration> {
+        self.site(region).map(|site| site.round_trip)
     }
 
     #[inline]
@@ -93,13 +91,13 @@ impl Records {
         &mut self.sites[index]
     }
 
-    /// Moves the usual round trip of a site towards that of a probe. It rises by more than twice as much as it falls,
-    /// so it follows a distant third of the members, and not a slow tenth.
+    /// Moves the usual round trip of a site towards that of a probe. It rises eight times as fast as it falls, so it
+    /// follows a distant fifth of the members. A slow tenth raises it to no more than some tens of milliseconds.
     #[inline]
     pub(super) fn on_probe(&mut self, region: u16, round_trip: Duration) {
         let site = self.site_mut(region, round_trip);
         let before = site.round_trip;
-        site.round_trip = round_trip.clamp(before - before / 4, before * 2 + TIMEOUT_MARGIN);
+        site.round_trip = round_trip.clamp(before - before / 12, before * 2 + TIMEOUT_MARGIN);
     }
 
     /// Allows a peer at least `delay`, if there is room for its record.
@@ -129,8 +127,7 @@ impl Records {
         now: Instant,
         probe_interval: Duration,
     ) {
-        let usual = self.round_trip(from.region);
-        let queue = &mut self.site_mut(from.region, usual).queue;
+        let queue = &mut self.site_mut(from.region, probe_interval / 8).queue;
         queue.on_late(from.addr, delay, now, probe_interval);
         self.derive_shared(now);
     }

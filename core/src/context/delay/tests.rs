@@ -55,6 +55,7 @@ fn peers_that_are_known_to_be_late_count_for_others_only_in_an_outage() {
     assert_eq!(cx.lag(place(0, 9)), Duration::ZERO);
     cx.on_outage();
     assert_eq!(cx.lag(place(0, 9)), LATE * 2);
+    assert_eq!(cx.link_delay(place(0, 9)), Duration::ZERO);
 }
 
 #[test]
@@ -66,7 +67,7 @@ fn a_queue_within_the_probe_timeout_delays_links_and_no_ping() {
 }
 
 #[test]
-fn the_usual_round_trip_follows_a_distant_half_and_not_a_slow_tenth() {
+fn the_usual_round_trip_follows_a_distant_fifth_and_not_a_slow_tenth() {
     let usual_with_one_in = |period: u32| {
         let mut cx = after(&[]);
         for probe in 1..100 {
@@ -78,8 +79,8 @@ fn the_usual_round_trip_follows_a_distant_half_and_not_a_slow_tenth() {
         }
         cx.usual_round_trip(place(0, 1))
     };
-    assert!(usual_with_one_in(2) > LATE / 5);
-    assert!(usual_with_one_in(10) < TIMEOUT_MARGIN);
+    assert!(usual_with_one_in(5) > LATE / 5);
+    assert!(usual_with_one_in(10) < LATE / 5);
 }
 
 #[test]

@@ -131,6 +131,7 @@ impl Pairs {
                     .or_else(|| health.ailment(world, node, at))
                     .or((!has_peers).then_some(Excuse::PoorPath))
                     .or_else(|| health.epidemic(world, at))
+                    .or((world.params.retransmit_mult < 2).then_some(Excuse::Gossip))
             };
             if world.excuses(Duty::PairDetection, is_unaware.then(excuse).flatten()) {
                 continue;
