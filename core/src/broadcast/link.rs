@@ -266,7 +266,9 @@ impl Link {
 
     /// Returns the timeout that allows for queues which the round-trip estimate may not have met yet.
     fn least_timeout(&self, place: Place, cx: &Cx) -> Duration {
-        let mut least = cx.link_delay(place).max(cx.relay_backoff());
+        let mut least = cx
+            .link_delay(place, self.is_bursting())
+            .max(cx.relay_backoff());
         // Many links share the queue of a relay.
         if self.is_detoured {
             least = least.max(self.round_trip.measured() + queueing_limit(cx));

@@ -201,7 +201,9 @@ impl Repair {
     /// Returns true if gaps may be given up. Their events may otherwise be further back in a backlog.
     pub(crate) fn may_give_up_gaps(&self, cx: &Cx) -> bool {
         let events = &self.topics[Topic::Events as usize];
-        !may_have_backlog(cx) && !events.has_received_backlog(BACKLOG_PATIENCE_PROBES, cx)
+        let patience = cx.patience_of_probes(BACKLOG_PATIENCE_PROBES);
+        let is_recent = |at| cx.now.since(at) < patience;
+        !cx.partition.has_reunited(patience, cx) && !events.backlog_at.is_some_and(is_recent)
     }
 
     /// Returns true if the links to other sites may be full. Comparing checksums then brings data into a site,

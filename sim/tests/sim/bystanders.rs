@@ -1,5 +1,6 @@
 //! Sick members harm no others. Each scenario fails without one rule of the protocol.
 
+use serf_sim::scenario::model::Model;
 use serf_sim::scenario::{Report, Trial};
 
 fn runs(text: &str, seeds: u64) -> impl Iterator<Item = Report> {
@@ -61,10 +62,10 @@ fn two_members_that_pause_together_hardly_delay_the_detection_of_a_third() {
 #[test]
 fn hasty_members_shorten_no_default_tolerance_in_a_large_cluster() {
     let text = "lasts = '15s'
-        cluster = { nodes = 60, joined = true }
+        cluster = { nodes = 96, joined = true }
         expect.pairs = true
-        variant = [{ nodes = '0..10', detection_time = '2s' }]
-        fault = [{ at = '5s', for = '6s', pause.nodes = [20, 30, 40] }]";
+        variant = [{ nodes = '0..12', detection_time = '2s' }]
+        fault = [{ at = '5s', for = '10s', starve.nodes = [20, 30, 40, 50, 60, 70, 80] }]";
     holds(text, 5);
 }
 
@@ -105,4 +106,11 @@ fn early_timeouts_do_not_fill_the_slow_link_to_a_small_site() {
         );
         holds(&text, 5);
     }
+}
+
+#[test]
+fn a_starved_member_hands_back_the_range_of_a_parent_that_missed_its_declaration() {
+    let seed = 273;
+    let report = Model::draw_with_sick_members(seed, None).run(seed);
+    assert!(report.held(), "{report}");
 }

@@ -262,11 +262,11 @@ impl Cx {
             .max(expected)
     }
 
-    /// Returns the part of the [delay](Self::delay) that applies to a link. An outage adds nothing to it, because the members
-    /// behind a silent forwarder would wait for the delay of others.
+    /// Returns the part of the [delay](Self::delay) that applies to a link. An outage adds to it only during a burst, whose
+    /// copies could fill a path. The members behind a silent forwarder would otherwise wait for the delay of others.
     #[inline]
-    pub(crate) fn link_delay(&self, to: Place) -> Duration {
-        let site = match to.is_across {
+    pub(crate) fn link_delay(&self, to: Place, is_bursting: bool) -> Duration {
+        let site = match to.is_across || is_bursting {
             true => self.site_delay(to),
             false => self.delays.records.of_site(to.region, self.now),
         };

@@ -12,8 +12,9 @@ use crate::network::Network;
 use crate::node_set::NodeSet;
 use crate::world::{Excuse, World};
 
-/// How long a node or a path may need to recover from a fault of its own.
-pub(super) const RECOVERY: Duration = Duration::from_secs(60);
+/// The least time that a node or a path gets to recover from a fault of its own, and the same in probe intervals.
+const SHORTEST_RECOVERY: Duration = Duration::from_secs(60);
+const RECOVERY_PROBES: u32 = 60;
 
 /// How far back claims and their recovery can reach.
 const HORIZON: Duration = Duration::from_secs(1_800);
@@ -39,6 +40,11 @@ pub(super) struct Health {
     impaired: SortedMap<usize, Instant>,
     /// When a node has last gained a member, by both of them.
     joins: SortedMap<(usize, usize), Instant>,
+}
+
+/// Returns how long a node or a path may need to recover from a fault of its own.
+pub(super) fn recovery(world: &World) -> Duration {
+    SHORTEST_RECOVERY.max(RECOVERY_PROBES * world.params.probe_interval)
 }
 
 impl Health {
@@ -68,7 +74,7 @@ impl Health {
     /// Returns why a node is not a regular member since shortly before `at`. Its delays and its end do not count.
     pub(super) fn irregularity(&self, world: &World, node: usize, at: Instant) -> Option<Excuse> {
         let host = &world.hosts[node];
-        let is_recent = |time: Instant| time + RECOVERY > at;
+        let is_recent = |time: Instant| time + recovery(world) > at;
         Excuse::first([
             (self.is_named(node), Excuse::Named),
             (host.leaving, Excuse::Stopped),
@@ -88,7 +94,9 @@ impl Health {
     /// Returns why a node has not been healthy since shortly before `at`. Its end does not count.
     pub(super) fn ailment(&self, world: &World, node: usize, at: Instant) -> Option<Excuse> {
         let prompt = world.params.probe_timeout / PROMPT_PARTS;
-        let mut holds = world.hosts[node].holds.after(at - RECOVERY, world.now());
+        let mut holds = world.hosts[node]
+            .holds
+            .after(at - recovery(world), world.now());
         let is_slow = holds.any(|gap| gap.length() > prompt);
         self.irregularity(world, node, at)
             .or(is_slow.then_some(Excuse::Unresponsive))
@@ -105,7 +113,9 @@ impl Health {
     /// Returns `true` if the path between two nodes has been good since shortly before `at`.
     pub(super) fn is_good(&self, world: &World, one: usize, other: usize, at: Instant) -> bool {
         let is_poor = |network: &Network| !network.is_good(one, other, &world.params);
-        let mut gaps = self.networks.gaps(at - RECOVERY, world.now(), is_poor);
+        let mut gaps = self
+            .networks
+            .gaps(at - recovery(world), world.now(), is_poor);
         one == other || gaps.next().is_none()
     }
 
@@ -120,7 +130,8 @@ impl Health {
     ) -> Option<Excuse> {
         let is_stranger = |node, peer| {
             let joined = self.joins.get(&(node, peer));
-            !world.lists_alive(node, peer) || joined.is_some_and(|&time| time + RECOVERY > at)
+            !world.lists_alive(node, peer)
+                || joined.is_some_and(|&time| time + recovery(world) > at)
         };
         Excuse::first([
             (!world.have_common_key(one, other), Excuse::NoCommonKey),
@@ -131,15 +142,30 @@ impl Health {
         ])
     }
 
-    /// Returns an excuse if many members have been sick since shortly before `at`. Work depends on others to forward it,
-    /// and a failure on others to confirm it.
-    pub(super) fn epidemic(&self, world: &World, at: Instant) -> Option<Excuse> {
+    /// Returns an excuse if many members have been sick since shortly before `at`, as `origin` sees them. Work depends on
+    /// others to forward it, and a failure on others to confirm it.
+    ///
+    /// A member counts if it is unhealthy, or if it has a poor path although it is in the same region. One that is cut off does not.
+    pub(super) fn epidemic(&self, world: &World, origin: usize, at: Instant) -> Option<Excuse> {
+        let region = |node| world.node(node)?.local().tags().remove("region");
         let is_sick = |&node: &usize| {
             let ailment = self.ailment(world, node, at);
             matches!(ailment, Some(Excuse::Unhealthy | Excuse::Unresponsive))
+                || self.was_poor(world, origin, node, at) && region(origin) == region(node)
         };
         let sick = world.running().filter(is_sick).count();
         (sick * SICK_SHARE > world.running().count()).then_some(Excuse::ManySick)
+    }
+
+    /// Returns `true` if the path between two nodes has passed traffic, but badly, since shortly before `at`.
+    fn was_poor(&self, world: &World, one: usize, other: usize, at: Instant) -> bool {
+        let is_poor = |network: &Network| {
+            network.are_neighbours(one, other) && !network.is_good(one, other, &world.params)
+        };
+        let mut gaps = self
+            .networks
+            .gaps(at - recovery(world), world.now(), is_poor);
+        one != other && gaps.next().is_some()
     }
 
     /// Returns the number of healthy nodes that have had a good path to all of `ends`.
@@ -154,7 +180,9 @@ impl Health {
     /// Returns `true` if two nodes have had good relays, and their own path has not changed lately.
     fn have_relays(&self, world: &World, one: usize, other: usize, at: Instant) -> bool {
         let is_connected = |network: &Network| network.are_neighbours(one, other);
-        let mut connected = self.networks.gaps(at - RECOVERY, world.now(), is_connected);
+        let mut connected = self
+            .networks
+            .gaps(at - recovery(world), world.now(), is_connected);
         connected.next().is_none()
             && self.peers_of(world, &[one, other], at) * RELAY_SHARE >= world.len()
     }
@@ -209,7 +237,7 @@ impl Terms for Health {
             return Standing::Excused(Excuse::PoorPath);
         };
         self.separation(world, origin, node, since)
-            .or_else(|| self.epidemic(world, since))
+            .or_else(|| self.epidemic(world, origin, since))
             .map_or(Standing::Due(due), Standing::Excused)
     }
 }

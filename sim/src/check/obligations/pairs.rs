@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Node, Params};
 
-use super::health::{Health, RECOVERY};
+use super::health::{Health, recovery};
 use super::{Book, Books};
 use crate::check::liveness::lone_failure::timeout;
 use crate::check::{
@@ -130,7 +130,7 @@ impl Pairs {
                     .absence(world, observer, at)
                     .or_else(|| health.ailment(world, node, at))
                     .or((!has_peers).then_some(Excuse::PoorPath))
-                    .or_else(|| health.epidemic(world, at))
+                    .or_else(|| health.epidemic(world, observer, at))
                     .or((world.params.retransmit_mult < 2).then_some(Excuse::Gossip))
             };
             if world.excuses(Duty::PairDetection, is_unaware.then(excuse).flatten()) {
@@ -155,7 +155,7 @@ impl Pairs {
         };
         let members = world.node(observer).map_or(0, Node::alive_count) + 1;
         let shortest = timeout(&world.hosts[observer].params, members, members);
-        let holds = world.hosts[member].holds.after(at - RECOVERY, at);
+        let holds = world.hosts[member].holds.after(at - recovery(world), at);
         let silence = holds.map(Gap::length).max().unwrap_or_default();
         let health = &self.work.terms;
         let excuse = health

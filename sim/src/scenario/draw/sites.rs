@@ -21,12 +21,16 @@ const OUTAGE: u64 = 10;
 const WORK_ENDS: u64 = 60;
 const SLOW_ENDS: u64 = 180;
 
-/// The deadline of all work. It is longer than any outage, which therefore only postpones it.
-const DEADLINE: u64 = 150;
+/// The deadline of events. It outlasts the slow link, so it judges only their loss: `bench healing` has the times. It is also
+/// longer than any outage, which therefore only postpones it.
+const DEADLINE: u64 = SLOW_ENDS + 30;
 
 /// The bytes of each event or value of a backlog, and the time between two of them.
 const ITEM_BYTES: usize = 400;
 const ITEM_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The keys of that size that fit into the default limit of the state.
+const MOST_KEYS: usize = 140;
 
 /// Each site has at least two members.
 const FEWEST_NODES: usize = 4;
@@ -87,8 +91,7 @@ impl Model {
         scenario.expect.converged_within = Some(Span(settling));
         scenario.expect.delivered_to_all_within = Some(seconds(DEADLINE));
         scenario.expect.allow_refusals = true;
-        // Without tags, the tree does not know the sites, so work between neighbours crosses the slow link too.
-        scenario.expect.pairs = scenario.cluster.region_tags;
+        scenario.expect.pairs = true;
         scenario
     }
 }
@@ -121,7 +124,7 @@ impl Draw {
         if self.one_in(4) {
             work.state = Some(Writes {
                 nodes,
-                keys: items as usize,
+                keys: MOST_KEYS.min(items as usize),
                 size: ITEM_BYTES,
                 cluster: true,
                 ..Writes::default()
