@@ -16,10 +16,14 @@ impl Model {
     ) -> Option<Report> {
         let last = failed_after(failed) + AFTER;
         let mut is_wanted = true;
-        let (report, _) = self.run_world(failed.seed, world, &mut |progress| {
+        let (mut report, _) = self.run_world(failed.seed, world, &mut |progress| {
             is_wanted = is_wanted && goes_on();
             is_wanted && progress.passed <= last
         });
+        // The last steps of `expect.recovers` run to their end.
+        if failed_after(&report) > last {
+            report.failure = None;
+        }
         is_wanted.then_some(report)
     }
 }
