@@ -52,6 +52,13 @@ struct Round {
     is_deferred: bool,
 }
 
+/// When verdicts are judged.
+#[derive(Debug, Clone, Copy)]
+enum Phase {
+    BeforeRound,
+    AfterRound,
+}
+
 /// The members that have stayed silent throughout a round.
 #[derive(Debug)]
 pub(crate) struct Verified {
@@ -112,7 +119,7 @@ impl Members {
             && verdicts.iter().all(is_early)
             && self.is_isolated(verdicts[0].slot, cx))
         {
-            self.defer_premature(&mut verdicts, &by, cx);
+            self.defer_premature(&mut verdicts, &by, Phase::BeforeRound, cx);
         }
         if verdicts.is_empty() {
             return;
@@ -160,7 +167,7 @@ impl Members {
         if !self.pings.sample_answered(cx) {
             verdicts.extend(round.unpinged);
         }
-        self.defer_premature(&mut verdicts, &round.by, cx);
+        self.defer_premature(&mut verdicts, &round.by, Phase::AfterRound, cx);
         self.table.warm_cache(verdicts.len());
         let accuser = self.unknown_names.accuser((&round.by).into(), &self.table);
         let regular_age = self.regular_age(cx);
@@ -177,13 +184,19 @@ impl Members {
     }
 
     /// Takes out the verdicts on members that lag. A few are tried again soon, because one prompt ack can end that lag.
-    fn defer_premature(&mut self, verdicts: &mut Vec<Verdict>, by: &Name, cx: &mut Cx) {
+    fn defer_premature(
+        &mut self,
+        verdicts: &mut Vec<Verdict>,
+        by: &Name,
+        phase: Phase,
+        cx: &mut Cx,
+    ) {
         if verdicts.is_empty() {
             return;
         }
         self.check_for_outage(cx);
         if self.has_few_suspects() {
-            self.defer_hasty(verdicts, by, cx);
+            self.defer_hasty(verdicts, by, phase, cx);
         }
         let premature = verdicts.extract_if(.., |verdict| self.is_premature(verdict.slot, cx));
         let mut unpinged: Vec<_> = premature.collect();
@@ -195,13 +208,22 @@ impl Members {
 
     /// Takes out the early verdicts that no refused connection explains, until this node's own minimum timeout has passed.
     /// Their sender has shorter settings, so the suspicion began early too, and a later verdict must not end it any sooner.
-    fn defer_hasty(&mut self, verdicts: &mut Vec<Verdict>, by: &Name, cx: &mut Cx) {
+    fn defer_hasty(&mut self, verdicts: &mut Vec<Verdict>, by: &Name, phase: Phase, cx: &mut Cx) {
         let (regular, shortest) = (self.regular_age(cx), self.shortest_suspicion(cx));
+        let round = round_time(&cx.params);
         verdicts.retain(|&verdict| {
-            let age_after_round = self.table.age(verdict.slot, cx.now) + round_time(&cx.params);
-            let is_hasty = age_after_round < regular && !self.has_refused(verdict.slot, cx);
+            let slot = verdict.slot;
+            let age = self.table.age(slot, cx.now);
+            let is_early = self.is_current(verdict)
+                && match phase {
+                    // Only its round can show whether an isolated member refuses connections.
+                    Phase::BeforeRound => age + round < regular && !self.is_isolated(slot, cx),
+                    Phase::AfterRound => age < regular,
+                };
+            let is_hasty = is_early && !self.has_refused(slot, cx);
             if is_hasty && !self.is_verifying(verdict) {
-                self.defer_round(alloc::vec![verdict], by, shortest - age_after_round, cx);
+                let wait = shortest.saturating_sub(age + round);
+                self.defer_round(alloc::vec![verdict], by, wait, cx);
             }
             !is_hasty
         });
