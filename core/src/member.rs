@@ -247,6 +247,9 @@ pub(crate) const ADDRESS_BITS: u32 = 48;
 /// The bits of a position below those of the subnet: a /16 in IPv4, a /48 in IPv6.
 pub(crate) const HOST_BITS: u32 = 32;
 
+/// The region of the members that have no `region` tag.
+pub(crate) const UNTAGGED: u16 = region_at(0);
+
 /// Returns the hash of the `region` tag in a position.
 pub(crate) const fn region_at(position: u64) -> u16 {
     (position >> ADDRESS_BITS) as u16

@@ -228,8 +228,8 @@ impl Repair {
         members: &Members,
         cx: &Cx,
     ) -> bool {
-        // Neighbours do not pass member updates on, so those wait only if the link has shown a sign of load.
-        let is_loaded = self.has_had_backlog(cx) || cx.has_full_link();
+        // Neighbours do not pass member updates on, so those wait only for a backlog. Late acks may be of members that had paused.
+        let is_loaded = self.has_had_backlog(cx);
         if !self.spares_far_links(cx) || topic == Topic::Members && !is_loaded {
             return true;
         }

@@ -15,7 +15,8 @@ const BOUND: Duration = Duration::from_secs(90);
 
 #[test]
 fn views_converge_after_random_faults() -> Result<(), Failure> {
-    for seed in 0..24 {
+    // In the last two, members that had paused kept a node from being offered the repair of its members.
+    for seed in (0..24).chain([63, 126]) {
         inject_faults(seed)?;
     }
     Ok(())

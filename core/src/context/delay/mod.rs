@@ -41,7 +41,7 @@ use super::Cx;
 use super::peer::Peer;
 use super::timers::Timer;
 use crate::config::Lifeguard;
-use crate::member::{Profile, Slot, region_at};
+use crate::member::{Profile, Slot, UNTAGGED, region_at};
 use crate::time::Instant;
 
 /// The least that a timeout adds to the round-trip time. It absorbs scheduling delays.
@@ -152,6 +152,7 @@ impl Cx {
         }
         let was_lagging = !self.peer_lag(from.addr).is_zero();
         let delay = self.delay_after(round_trip);
+        let usual = self.usual_round_trip(from);
         let interval = self.params.probe_interval;
         let records = &mut self.delays.records;
         // A slow site explains the delay of all its members.
@@ -161,7 +162,7 @@ impl Cx {
             records.on_late_peer(from.addr, delay, self.now, interval);
         }
         if !is_sick {
-            records.on_late_site(from, delay, self.now, interval);
+            records.on_late_site(from, delay, usual, self.now, interval);
         }
         !was_lagging && !self.peer_lag(from.addr).is_zero()
     }
@@ -175,9 +176,14 @@ impl Cx {
         self.check_for_onset(from.addr, round_trip);
         if !self.is_sick(from) {
             let delay = self.delay_after(round_trip);
-            self.delays
-                .records
-                .on_late_site(from, delay, self.now, self.params.probe_interval);
+            let usual = self.usual_round_trip(from);
+            self.delays.records.on_late_site(
+                from,
+                delay,
+                usual,
+                self.now,
+                self.params.probe_interval,
+            );
         }
     }
 
@@ -243,11 +249,14 @@ impl Cx {
         self.reap_declarations();
     }
 
-    /// Returns the round trip to assume for a peer that has not answered yet. A site that has not been probed counts as
-    /// distant, because early timeouts would flood a slow link with copies.
+    /// Returns the round trip to assume for a peer that has not answered yet. A tagged region that has not been probed counts
+    /// as distant, because early timeouts would flood a slow link with copies.
     pub(crate) fn usual_round_trip(&self, to: Place) -> Duration {
-        let usual = self.delays.records.round_trip(to.region);
-        usual.unwrap_or(self.params.probe_timeout / 4)
+        let guess = match to.region {
+            UNTAGGED => Duration::ZERO,
+            _ => self.params.probe_timeout / 4,
+        };
+        self.delays.records.round_trip(to.region).unwrap_or(guess)
     }
 
     /// Returns how long an ack from a peer may take because of queues. It is zero unless acks have been late.

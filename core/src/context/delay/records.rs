@@ -118,16 +118,18 @@ impl Records {
         }
     }
 
-    /// Notes that a member of a site needs `delay`. From the second one on, the whole site gets that.
+    /// Notes that a member of a site needs `delay`. From the second one on, the whole site gets that. A new
+    /// record begins with the `usual` round trip.
     #[cold]
     pub(super) fn on_late_site(
         &mut self,
         from: Place,
         delay: Duration,
+        usual: Duration,
         now: Instant,
         probe_interval: Duration,
     ) {
-        let queue = &mut self.site_mut(from.region, probe_interval / 8).queue;
+        let queue = &mut self.site_mut(from.region, usual).queue;
         queue.on_late(from.addr, delay, now, probe_interval);
         self.derive_shared(now);
     }
