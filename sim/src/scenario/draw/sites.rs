@@ -91,7 +91,8 @@ impl Model {
         scenario.expect.converged_within = Some(Span(settling));
         scenario.expect.delivered_to_all_within = Some(seconds(DEADLINE));
         scenario.expect.allow_refusals = true;
-        scenario.expect.pairs = true;
+        // Without tags the tree does not know the sites, so the work of neighbours depends on the slow link too.
+        scenario.expect.pairs = scenario.cluster.region_tags;
         scenario
     }
 }
