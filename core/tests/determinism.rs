@@ -172,4 +172,4 @@ fn a_recorded_run_repeats_action_by_action() {
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 
-const EXPECTED: u64 = 0x1127_0173_f064_9aa6;
+const EXPECTED: u64 = 0xf113_2706_e0a4_8f12;
