@@ -2,10 +2,11 @@
 
 use super::*;
 use crate::context::delay::{Place, Seen};
+use crate::repair::Applied;
 use crate::wire::message::Topic;
 
 #[test]
-fn member_updates_take_turns_only_on_a_link_that_has_shown_load() {
+fn member_updates_take_turns_only_while_a_backlog_arrives() {
     let mut cluster = Cluster::joined(24, Config::lan());
     let node = &mut cluster.nodes[0];
     let far = 12..24;
@@ -30,5 +31,15 @@ fn member_updates_take_turns_only_on_a_link_that_has_shown_load() {
         let place = Place::of_member(peer, member, &node.cx);
         node.cx.on_round_trip(place, SECOND, Seen::Nothing);
     }
+    assert!(offers_to_all(node, Topic::Members));
+
+    let piece = Applied {
+        bytes: 4_000,
+        is_truncated: true,
+        is_progress: true,
+        is_mostly_known: false,
+    };
+    let peer = node.members.get(12).expect("it has joined").profile.addr;
+    node.repair.on_delta(Topic::Events, peer, piece, &node.cx);
     assert!(!offers_to_all(node, Topic::Members));
 }
