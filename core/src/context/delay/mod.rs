@@ -5,7 +5,7 @@
 //!
 //! - for a whole site, from the late acks of two of its members until a prompt ack of any;
 //! - for the other side of a partition that has just healed;
-//! - for the probes and suspicions of all, while so many members are suspects that a network fault is likely;
+//! - for the probes, suspicions and bursts towards every member, during an outage;
 //! - for suspects, just after several peers have become late.
 //!
 //! The files are:
