@@ -49,8 +49,8 @@ impl Freshness {
 
     /// Returns whether the write could be judged.
     fn judge(&self, write: &Write, world: &World) -> Result<bool, String> {
-        let witness = |node| world.uses_native_wire(node) && world.hosts[node].started <= write.at;
-        if !witness(write.writer) || world.node(write.writer).is_none() {
+        let is_due = |node| world.uses_native_wire(node) && world.hosts[node].started <= write.at;
+        if !is_due(write.writer) || world.node(write.writer).is_none() {
             return Ok(false);
         }
         let key = &write.key;
@@ -63,7 +63,7 @@ impl Freshness {
             accepted.iter().any(|it| it.text.as_deref() == shown)
                 || shown.is_none() && expired.is_some_and(|at| at <= world.now())
         };
-        for (index, node) in world.nodes().filter(|it| witness(it.0)) {
+        for (index, node) in world.nodes().filter(|it| is_due(it.0)) {
             let visible = match write.owner.map(|owner| node.state(world.name(owner))) {
                 Some(copy) => explained(copy.unwrap_or_default().get(key)),
                 None => explained(node.cluster_state().unwrap_or_default().get(key)),
@@ -74,7 +74,7 @@ impl Freshness {
         }
         // In a cluster, the writer's own copy shows nothing.
         let mut peers = world.nodes().filter(|(index, _)| *index != writer);
-        Ok(world.len() == 1 || peers.any(|(index, _)| witness(index)))
+        Ok(world.len() == 1 || peers.any(|(index, _)| is_due(index)))
     }
 }
 

@@ -12,7 +12,7 @@ use crate::world::World;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Departures {
     /// The other processes when each leave began.
-    witnesses: SortedMap<usize, Vec<Process>>,
+    at_start: SortedMap<usize, Vec<Process>>,
     judged: u64,
 }
 
@@ -41,10 +41,10 @@ impl Check for Departures {
         let leaver = seen.node;
         match seen.what {
             What::Done(Operation::Leave) => {
-                self.witnesses.insert(leaver, processes(world, leaver));
+                self.at_start.insert(leaver, processes(world, leaver));
             }
             What::LeftCompletely => {
-                if self.witnesses.remove(&leaver) != Some(processes(world, leaver)) {
+                if self.at_start.remove(&leaver) != Some(processes(world, leaver)) {
                     return Ok(());
                 }
                 self.judged += 1;

@@ -24,7 +24,7 @@ impl FreshWork<'_> {
         let cut = self.world.cut(cut);
         let limit = self.limit + self.world.params.probe_interval * 2 * self.nodes.len() as u32;
         let is_saved = |world: &World| saved(world) != before;
-        wait(self.world, limit, "a helper relays a probe", is_saved)?;
+        wait(self.world, limit, "a helper forwards a probe", is_saved)?;
         self.world.heal(cut);
         Ok(())
     }
