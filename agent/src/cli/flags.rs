@@ -66,7 +66,7 @@ fn describe(error: &clap::Error) -> String {
         let first = text.lines().next().unwrap_or_default();
         return first.trim_start_matches("error: ").to_owned();
     };
-    // Without its second dash and the name of its value.
+    // clap writes `--flag <VALUE>`, and the message needs only the flag's name.
     let flag = flag.split(' ').next().unwrap_or(flag);
     let flag = flag.trim_start_matches('-');
     let reason = match source.is::<ParseIntError>() {

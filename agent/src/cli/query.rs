@@ -97,7 +97,7 @@ impl Run for Query {
             name: name.to_owned(),
             payload: Some(Bytes(payload)),
         };
-        // Before the query has any effect: a shell's background job inherits an ignored SIGINT.
+        // Catch SIGINT before the query has any effect. A shell's background job would otherwise ignore it.
         let mut interrupts = interrupts()?;
         let asked = tokio::select! {
             asked = client.query(&request) => asked,

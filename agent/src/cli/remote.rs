@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn an_agent_is_looked_for_at_the_socket_of_the_service_first() {
         assert_eq!(default_address(Path::new("/nowhere/rpc.sock")), ADDRESS);
-        // Some file that is there.
+        // Any file that exists stands in for the socket.
         assert_eq!(default_address(Path::new("/dev/null")), "/dev/null");
     }
 }

@@ -64,7 +64,7 @@ pub async fn eventually<R: Runtime>(what: &str, mut holds: impl AsyncFnMut() -> 
 /// Waits until a stopped node's address refuses connections and its UDP port is free.
 ///
 /// A process that another test is spawning holds a copy of every socket until it executes.
-/// `tests/leaks.rs` spawns none, and checks that an address is free at once.
+/// `memory/leaks.rs` spawns none, and checks that an address is free at once.
 pub(crate) async fn released<R: Runtime>(addr: SocketAddr) {
     let free = async || is_free(addr).await;
     eventually::<R>("the address should be free", free).await;

@@ -92,7 +92,7 @@ impl Follower<'_> {
         let Some((event, signed)) = self.agent.verify(event).await else {
             return Vec::new();
         };
-        // Without its address, a node receives no datagrams. No firewall is to blame.
+        // A node that has lost its address receives no datagrams, so this event would wrongly suggest a firewall.
         if matches!(event, Event::DatagramsLost { .. }) && self.agent.address.lost().is_some() {
             return Vec::new();
         }

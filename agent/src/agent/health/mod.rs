@@ -142,7 +142,7 @@ impl Signs {
             probes.clear();
             return 0;
         }
-        // Probes that take a stream from the start are no longer reported one by one.
+        // The node reports no lost datagrams for a peer whose detour is a stream, so count those detours.
         let over_streams = paths.len();
         probes.retain(|(_, time)| now - *time < REMEMBERED);
         if probes.len() < ONE_WAY_PROBES {

@@ -95,7 +95,7 @@ impl Agent {
         let behind = self.conditions(&stats).into_iter();
         let behind = behind.filter(|condition| condition.code == "missed-rotation");
         problems.extend(behind.map(|condition| condition.sentence()));
-        // After a short outage of its own link, this is the only sign. `/healthz` calls it `slow`.
+        // After a short outage of this agent's link, only its health score shows it. `/healthz` calls that `slow`.
         if lost.is_empty() && stats.health_score >= UNWELL {
             problems.push("This agent's recent probes were late or unanswered.".to_owned());
         }

@@ -138,7 +138,7 @@ impl Files<'_> {
     /// configuration therefore never names the files of a later image.
     fn name_of_copy(&self) -> PathBuf {
         let path = self.store.path();
-        // Copying reports a store that cannot be read.
+        // An error is ignored here, because the attempt to copy the store reports it.
         let contents = [fs::read(path).unwrap_or_default(), self.read_snapshot()].concat();
         let hash = HashAlg::Sha256.digest(&contents);
         let id: String = hash[..ID_BYTES]

@@ -130,7 +130,7 @@ impl Culprits {
             if millis >= SLOW_FACTOR * median {
                 self.named.push(culprit);
             } else if 2 * self.named.len() < live.saturating_sub(1) {
-                // Otherwise most of its probes go to members that are named.
+                // If half of its peers were named as slow, they would explain its round trips.
                 self.unclear.push(culprit);
             }
         }

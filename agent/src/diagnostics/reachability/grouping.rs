@@ -198,7 +198,7 @@ impl Grouping {
     fn fit_to_paths(&self, evidence: &Evidence) -> Fit {
         let blocks = self.blocks(evidence);
         let mut sum = 0;
-        // A fault within a group is not explained by it, and counts twice against it.
+        // A grouping does not explain a broken path within one group, so such a path counts twice against it.
         let within = blocks.iter().filter(|(it, _)| it[0] == it[1]);
         let within: usize = within.map(|(_, block)| block.paths.len()).sum();
         for (&[one, other], block) in blocks.iter().filter(|(it, _)| it[0] != it[1]) {

@@ -75,7 +75,7 @@ impl Numbers {
             ("query_queue", &node.queues.queries.depth),
             ("query_time", &node.query_time),
         ]);
-        // Absent where coordinates are off.
+        // The key is absent if coordinates are off.
         if self.has_coordinate {
             let resets = node.coordinate_resets.to_string();
             serf.insert("coordinate_resets".to_owned(), resets);

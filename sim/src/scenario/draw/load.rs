@@ -53,7 +53,7 @@ impl Model {
         draw.events(&mut scenario);
         effect::remove_ineffective(&mut scenario);
         let mut workloads = draw.workloads(&scenario);
-        // It adds nodes, which a fixed size rules out.
+        // An admission rule comes with further nodes, so a scenario of a fixed size gets none.
         let admission = nodes.is_none().then(|| operations.admission(&mut scenario));
         let host_faults = operations.host_faults(&workloads);
         workloads.extend(operations.overload(&mut scenario));

@@ -109,7 +109,7 @@ impl FreshWork<'_> {
         let sent = self.world.user_event(sender, "missed", b"").is_ok();
         self.world.run_for(PAUSE)?;
         self.world.restore(node);
-        // No time passes, so no peer can have supplied it.
+        // No time passes before the check, so the members and keys can only have come from the snapshot.
         let is_full = |node: &Node| node.member_count() >= node.params().max_members as usize;
         let lists_all = |node: &Node| members.iter().all(|it| node.member(it.name()).is_some());
         let has_keys = |it: &&Node| has_key(it, "fresh") && owns_key(it) == owned_key;

@@ -127,7 +127,7 @@ impl FreshWork<'_> {
     pub(super) fn stall(&mut self) -> Step {
         let node = self.any_node();
         let params = self.world.hosts[node].params.clone();
-        // The suspicion must outlast the next interval, and the members the stall.
+        // The suspicion must outlast the next probe interval, and no member may be reaped during the stall.
         if params.suspicion_mult < 3 || params.reconnect_timeout < 4 * self.limit {
             return Ok(());
         }
@@ -147,7 +147,7 @@ impl FreshWork<'_> {
     /// Gives the address of a crashed member to a node of another cluster: before the member has
     /// failed, or afterwards and along with its name.
     pub(super) fn foreign_successor(&mut self) -> Step {
-        // Unlike the other nodes, these have never been a seed, which is trusted.
+        // Use new nodes. Any other may have been a seed, and a node merges with whatever answers at a seed's address.
         let seed = self.any_node();
         let node = self.world.add();
         let foreigner = self.world.add();
@@ -168,7 +168,7 @@ impl FreshWork<'_> {
                 it.member(&name)
                     .is_none_or(|it| it.status() == Status::Failed)
             })?;
-            // While pings are in flight, or it has no peer, it cannot be told from the restarted member.
+            // The successor looks like the restarted member while pings to that are in flight, or while it has no peer.
             cut = Some(self.cut_off(node));
             pause = PAUSE.max(pause * self.world.params.awareness_max.into());
         }

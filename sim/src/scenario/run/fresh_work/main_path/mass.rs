@@ -46,7 +46,7 @@ impl FreshWork<'_> {
         })?;
         self.world.run_until_converged(self.limit)?;
         self.world.run_for(PAUSE)?;
-        // A report of something that the root has had from elsewhere gets no batch, so a few are repeated.
+        // The root sends no batch for an update that it knows already, so a few reports are repeated.
         let resent = self.total(|it| it.counters().reports_resent) - resent;
         if self.has_short_links() && resent >= count as u64 / 2 {
             let found = format!("{resent} repeated for {count} joins");
@@ -108,7 +108,7 @@ impl FreshWork<'_> {
             let has_refuted = |it: &&(usize, _)| incarnation(world, it.0) > it.1;
             before.iter().filter(has_refuted).count()
         };
-        // The first few may have heard it from the other side itself.
+        // Wait for a quarter, because the first few may have heard the accusation directly from the other side.
         wait(self.world, self.limit, "a partition ends", |world| {
             refuted(world) >= before.len() / 4
         })?;

@@ -11,7 +11,7 @@ impl FreshWork<'_> {
         // The batch with the suspicion can itself be waiting for the suspect's ack.
         self.world.run_for(self.bypass_time())?;
         let before = self.total(|it| it.counters().relays_bypassed);
-        // Each sender has another tree. The one before the suspect would have it as its first child.
+        // Each sender has its own tree. A sender just before the suspect on the ring would have it as its first child.
         let position = self.nodes.iter().position(|&it| it == suspect).unwrap_or(0);
         for distance in 1..=3 {
             let sender = self.nodes[(position + self.nodes.len() - distance) % self.nodes.len()];
