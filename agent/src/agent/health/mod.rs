@@ -142,7 +142,7 @@ impl Signs {
             probes.clear();
             return 0;
         }
-        // The node reports no lost datagrams for a peer whose detour is a stream, so count those detours.
+        // A peer whose detour is a stream counts at once. Others count only after several probes have needed a stream.
         let over_streams = paths.len();
         probes.retain(|(_, time)| now - *time < REMEMBERED);
         if probes.len() < ONE_WAY_PROBES {
