@@ -212,3 +212,43 @@ fn a_bridge_between_large_and_interleaved_halves_recovers_from_its_overload() ->
     assert_eq!((0..700).map(failures).sum::<u64>(), 0);
     Ok(())
 }
+
+/// From 100 s on, no query gets a response.
+const MUTE: [(&str, &str); 3] = [
+    ("expect.settles_within", "60s"),
+    ("config.query_response_size_limit", "1"),
+    ("work", "[{ from = '100s', every = '3s', query = {} }]"),
+];
+
+#[test]
+fn a_node_that_is_slightly_slow_neither_prevents_nor_ends_the_verdict() {
+    for fault in [
+        "{ slow = { nodes = 7, per_input = '2ms' } }",
+        "{ at = '80s', slow = { nodes = 7, per_input = '2ms' } }",
+        "{ at = '80s', for = '60s', stutter = { nodes = 7, stops = '60ms', runs = '20s' } }",
+    ] {
+        let slowed = ("fault.1", fault);
+        let report = run(&[("expect.settles_within", "100s"), slowed]);
+        assert!(report.held(), "{fault}: {report}");
+        fails_with(&[&MUTE[..], &[slowed]].concat(), "has no response from");
+    }
+}
+
+#[test]
+fn an_outage_of_a_node_begins_the_time_to_settle_again() {
+    let paused = ("fault.1", "{ at = '90s', for = '2s', pause.nodes = 7 }");
+    fails_with(
+        &[("expect.settles_within", "100s"), paused],
+        "there are lasting faults",
+    );
+}
+
+#[test]
+fn work_that_is_on_its_way_at_the_end_leaves_settling_undecided() {
+    let cut_short = [
+        ("lasts", "105s"),
+        ("fault.0", "{ at = '10s', partition.side = '0..4' }"),
+        ("work.0.until", "104s"),
+    ];
+    fails_with(&[&MUTE[..], &cut_short[..]].concat(), "has yet to arrive");
+}

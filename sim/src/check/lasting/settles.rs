@@ -7,7 +7,7 @@ use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Side};
 
 use super::arrivals::{Arrivals, Journey, WorkKind};
 use super::graph::{Graph, Relation};
-use crate::check::{Check, Observation, Tally, Verdict, Violation, What};
+use crate::check::{Check, Observation, Operation, Tally, Verdict, Violation, What};
 use crate::world::{Duty, Excuse, Symptom, World};
 
 /// The probe intervals within which work must arrive.
@@ -28,8 +28,11 @@ pub(crate) struct Settles {
     arrivals: Arrivals,
     /// The number of journeys that have been judged since the cluster settled.
     position: usize,
-    /// Whether the run goes on after a violation.
-    goes_on: bool,
+    /// Whether a scenario states it. The run then goes on after a violation, and a fault that delays a node
+    /// counts only if it causes an outage.
+    is_stated: bool,
+    /// The time of the last change, or the end of the last such outage.
+    changed: Instant,
     counts_refusals: bool,
     violation: Option<Violation>,
     seconds: u64,
@@ -48,10 +51,10 @@ impl Settles {
         }
     }
 
-    /// Like [`Settles::within`], but the run goes on after a violation.
+    /// Like [`Settles::within`], but for a time that a scenario states.
     pub(crate) fn expected(within: Duration, counts_refusals: bool) -> Self {
         Self {
-            goes_on: true,
+            is_stated: true,
             counts_refusals,
             ..Self::within(within)
         }
@@ -72,6 +75,16 @@ impl Settles {
         self.violation.as_ref()
     }
 
+    /// Describes the first work whose deadline has not come, and that has yet to arrive.
+    pub(crate) fn open(&self) -> Option<String> {
+        self.settled.as_ref()?;
+        let mut journeys = self.arrivals.journeys.iter();
+        let Journey { sender, sent, .. } = journeys.find(|journey| journey.is_open())?;
+        Some(format!(
+            "work of node {sender} at {sent:?} has yet to arrive"
+        ))
+    }
+
     /// Keeps the first violation.
     fn note(&mut self, world: &World, verdict: Verdict) {
         if let Err(found) = verdict {
@@ -87,24 +100,71 @@ impl Settles {
 
     /// Returns the violation, if it ends the run.
     fn verdict(&self, world: &World) -> Verdict {
-        let Some(violation) = self.violation.as_ref().filter(|_| !self.goes_on) else {
+        let Some(violation) = self.violation.as_ref().filter(|_| !self.is_stated) else {
             return Ok(());
         };
         world.set_symptom(violation.symptom);
         Err(violation.found.clone())
     }
 
+    /// Returns `true` if the time to settle begins again.
+    fn is_change(&self, seen: &Observation<'_>) -> bool {
+        match seen.what {
+            What::Network(_) | What::Started { .. } => !seen.world.is_negligible,
+            What::Done(operation) if self.is_stated && !changes_cluster(operation) => false,
+            What::Done(_) => seen.world.hosts[seen.node].disturbed == seen.at,
+            _ => false,
+        }
+    }
+
+    /// Begins the time to settle again if a node has kept its inputs waiting for a probe interval.
+    fn notice_outages(&mut self, world: &World) {
+        if !self.is_stated {
+            return;
+        }
+        let since = self.changed;
+        let hosts = world.hosts.iter().filter(|host| host.is_up());
+        let holds = hosts.flat_map(|host| host.holds.after(since, world.now()));
+        let outages = holds.filter(|gap| gap.length() >= world.params.probe_interval);
+        if let Some(end) = outages.map(|gap| gap.until).max() {
+            self.changed = end;
+            self.settled = None;
+        }
+    }
+
+    /// Returns when the world last changed, if the network has a fault and no running node rules out a verdict.
+    fn unchanged_since(&self, world: &World) -> Option<Instant> {
+        let mut since = world.network.disturbed;
+        for host in world.hosts.iter() {
+            let (is_regular, changed) = if self.is_stated {
+                (!host.leaving && !host.refused, self.changed)
+            } else {
+                (host.is_healthy(), host.disturbed)
+            };
+            if host.is_up() && !is_regular {
+                return None;
+            }
+            since = since.max(changed).max(host.ended);
+        }
+        (!world.network.significant().is_usable(&world.params)).then_some(since)
+    }
+
     fn judge_observation(&mut self, seen: &Observation<'_>) -> Verdict {
+        let world = seen.world;
+        let is_change = self.is_change(seen);
+        let is_member_event = matches!(seen.what, What::Event(Event::Member(_)));
+        if self.is_judging() && (is_change || is_member_event) {
+            self.notice_outages(world);
+        }
+        if is_change {
+            self.changed = seen.at;
+        }
         let Some(graph) = &self.settled else {
             return Ok(());
         };
-        let world = seen.world;
-        let is_change = match seen.what {
-            What::Event(Event::Member(change)) => return judge_change(seen, change, graph),
-            What::Network(_) | What::Started { .. } => !world.is_negligible,
-            What::Done(_) => world.hosts[seen.node].disturbed == seen.at,
-            _ => false,
-        };
+        if let What::Event(Event::Member(change)) = seen.what {
+            return judge_change(seen, change, graph);
+        }
         if is_change {
             self.judge_work(world)?;
             self.settled = None;
@@ -117,8 +177,10 @@ impl Settles {
     }
 
     fn judge_second(&mut self, world: &World) -> Verdict {
+        self.notice_outages(world);
         if self.settled.is_none() {
-            if unchanged_since(world).is_none_or(|since| world.now() < since + self.within) {
+            let since = self.unchanged_since(world);
+            if since.is_none_or(|since| world.now() < since + self.within) {
                 return Ok(());
             }
             self.arrivals = Arrivals::new(self.counts_refusals);
@@ -150,16 +212,22 @@ impl Settles {
     }
 }
 
-/// Returns when the world last changed, if the network has a fault and no running node has one.
-fn unchanged_since(world: &World) -> Option<Instant> {
-    let mut since = world.network.disturbed;
-    for host in world.hosts.iter() {
-        if host.is_up() && !host.is_healthy() {
-            return None;
-        }
-        since = since.max(host.disturbed).max(host.ended);
-    }
-    (!world.network.significant().is_usable(&world.params)).then_some(since)
+/// Returns `true` if an operation changes who is a member, or who can talk to whom.
+const fn changes_cluster(operation: Operation) -> bool {
+    matches!(
+        operation,
+        Operation::Start
+            | Operation::Crash
+            | Operation::Join
+            | Operation::JoinReplaying
+            | Operation::Leave
+            | Operation::ForceLeave
+            | Operation::SetKeyring
+            | Operation::InstallKey
+            | Operation::UseKey
+            | Operation::RemoveKey
+            | Operation::SetBans
+    )
 }
 
 fn judge_views(world: &World, graph: &Graph) -> Verdict {

@@ -34,8 +34,9 @@ impl Model {
         match (expect.settles_within, expect.endures) {
             (Some(time), None) => {
                 evidence.account.met = report.tally(Settles::SECONDS).unwrap_or(0);
+                evidence.account.open = world.find_check().and_then(Settles::open);
                 evidence.why_untested = Some(format!(
-                    "no network fault stayed as it was for over {time}, among healthy nodes"
+                    "no network fault stayed as it was for over {time}, while no node started, stopped or had an outage"
                 ));
             }
             // The phase that `endures` adds reports by itself if it could not be judged.
