@@ -252,3 +252,15 @@ fn work_that_is_on_its_way_at_the_end_leaves_settling_undecided() {
     ];
     fails_with(&[&MUTE[..], &cut_short[..]].concat(), "has yet to arrive");
 }
+
+#[test]
+fn a_negligible_fault_moves_no_period_of_a_partition() {
+    let periods = |keys: &[(&str, &str)]| {
+        let trial = Trial::parse_with(SPLIT, keys).unwrap();
+        let (_, world) = trial.run_observed(1, Vec::new(), &mut |_| true);
+        let sides = Impact::sides(&world).into_iter();
+        Vec::from_iter(sides.map(|side| (side.side, side.when, side.figures.seconds)))
+    };
+    let jumbo = "{ for = '180s', link = { side = 1, other = 2, mtu = 9000 } }";
+    assert_eq!(periods(&[("fault.1", jumbo)]), periods(&[]));
+}

@@ -24,6 +24,10 @@ impl Episode {
     /// Returns the episodes of a run, in order.
     pub(super) fn all(model: &Model, seed: u64) -> Vec<Self> {
         let mut faults = Vec::from_iter(model.faults.iter().filter(|fault| fault.divides()));
+        // A negligible fault must not move the periods of a real one.
+        if faults.iter().any(|fault| !model.is_negligible(fault)) {
+            faults.retain(|fault| !model.is_negligible(fault));
+        }
         faults.shared_sort_by_key(|fault| fault.at);
         let end = |fault: &Fault| fault.end(model.cluster.nodes).unwrap_or(Duration::MAX);
         let mut episodes = Vec::new();
