@@ -250,3 +250,18 @@ fn a_key_operation_that_never_begins_does_not_pass() {
     }
     assert!(with("pause.nodes = 2").held());
 }
+
+#[test]
+fn an_outage_excuses_a_query_whatever_its_bound_is() {
+    for fault in ["partition.side = '6..'", "pause.nodes = 6"] {
+        for bound in ["5s", "25s"] {
+            let keys = format!(
+                "fault = [{{ at = '10s', for = '20s', {fault} }}]
+                 work = [{{ from = '5s', until = '20s', every = '2s', query.nodes = 0 }}]
+                 expect.answered_by_all_within = '{bound}'"
+            );
+            let report = run(TWELVE, &keys);
+            assert!(report.held(), "{fault}, {bound}: {report}");
+        }
+    }
+}

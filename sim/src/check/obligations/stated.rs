@@ -4,6 +4,7 @@
 //! |---|---|
 //! | either node kept its inputs waiting, or the two had no path | the longest such time is added |
 //! | that lasted for the whole bound, and for a probe interval at least | no obligation |
+//! | that lasted for a probe interval, and the work is a query with a deadline | no obligation |
 //! | either node stopped or began to leave | no obligation |
 //!
 //! Nothing else counts: neither loss, latency, load, a fault of a third node, nor a report of the loss.
@@ -33,6 +34,8 @@ pub(crate) struct Stated {
     stale_since: Option<Instant>,
     /// When each node last began to leave.
     leaves: SortedMap<usize, Instant>,
+    /// Whether an outage of a probe interval ends a query, however long its bound is.
+    outages_end_queries: bool,
 }
 
 impl Stated {
@@ -43,7 +46,15 @@ impl Stated {
             paths: History::new(longest.max(LONGEST_PROBE).saturating_mul(BOUNDS_REMEMBERED)),
             stale_since: Some(Instant::ZERO),
             leaves: SortedMap::new(),
+            outages_end_queries: false,
         }
+    }
+
+    /// Makes the outage that excuses a query independent of its bound. A query is not repaired after an outage, so
+    /// a bound above the length of that would otherwise fail where a stricter one passes.
+    pub(crate) fn with_outages_ending_queries(mut self) -> Self {
+        self.outages_end_queries = true;
+        self
     }
 
     fn record_paths(&mut self, world: &World, since: Instant) {
@@ -122,7 +133,11 @@ impl Terms for Stated {
         if let Some(excuse) = absence(claim.node).or_else(|| absence(claim.origin)) {
             return Standing::Excused(excuse);
         }
-        let outage = claim.bound.max(world.params.probe_interval);
+        let probe = world.params.probe_interval;
+        let outage = match claim.kind {
+            WorkKind::Response if self.outages_end_queries => probe,
+            _ => claim.bound.max(probe),
+        };
         let sources = self.gaps(world, claim);
         let bare = claim.since + claim.bound;
         let mut due = bare;

@@ -94,7 +94,7 @@ impl Model {
         let longest = bounds.clone().map(|(_, bound)| bound).max()?;
         let books = bounds.map(|(kind, bound)| Book::new(kind, bound, Some(Duty::StatedDeadline)));
         Some(Deadlines(Books {
-            terms: Stated::new(longest, self.excepted()),
+            terms: Stated::new(longest, self.excepted()).with_outages_ending_queries(),
             books: books.collect(),
         }))
     }
