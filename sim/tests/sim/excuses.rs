@@ -265,3 +265,27 @@ fn an_outage_excuses_a_query_whatever_its_bound_is() {
         }
     }
 }
+
+#[test]
+fn a_cluster_that_does_not_run_keeps_no_limit() {
+    let undecided = |keys: &str| {
+        let report = run(TWELVE, keys);
+        assert!(found(&report).contains("undecided"), "{keys}: {report}");
+    };
+    for expectation in [
+        "no_false_failure = true",
+        "pairs = true",
+        "taken_for_failed = 0",
+        "missing_at_once = 0",
+        "bytes_per_node_per_second = 1000",
+        "sides = [{ flaps = 0 }]",
+    ] {
+        for fault in ["crash", "pause"] {
+            undecided(&format!(
+                "fault = [{{ {fault}.nodes = 'all' }}, {{ at = '5s', for = '9s', partition.side = 0 }}]
+                 expect.{expectation}"
+            ));
+        }
+    }
+    undecided("expect = { no_false_failure = true, except = '1..' }");
+}

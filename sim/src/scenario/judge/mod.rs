@@ -5,6 +5,7 @@
 //! - `evidence`: whether each expectation is met, violated or undecided
 //! - `lasting`, `sides`: the expectations about the time while a network fault lasts
 //! - `outcome`: the expectations about the end of a run
+//! - `presence`: whether enough nodes ran for a limit on harm to show anything
 //! - `verdict`: the verdict on a run, from those on its expectations
 //! - `required`: the list of requirements and their results, for reports
 
@@ -17,6 +18,7 @@ mod lasting;
 mod marked;
 mod missing;
 mod outcome;
+mod presence;
 pub(super) mod required;
 mod sides;
 pub(super) mod verdict;

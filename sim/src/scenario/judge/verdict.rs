@@ -4,6 +4,7 @@ use serf_core::Instant;
 use serf_core::sorted::SharedSort as _;
 
 use super::evidence::Evidence;
+use super::presence::require_presence;
 use crate::check::{Finding, Violation};
 use crate::scenario::format::model::Model;
 use crate::scenario::report::{ALSO_VIOLATED, EXCUSES, Report, VERDICTS, Wrong};
@@ -55,6 +56,7 @@ impl Model {
         if is_complete {
             all.extend(self.side_evidence(world));
             all.extend(self.final_evidence(world, report));
+            require_presence(world, &mut all);
         }
         if let Some(Failure {
             at,

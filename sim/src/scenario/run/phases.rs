@@ -62,6 +62,7 @@ impl Model {
         run.report.began_at = run.world.now().as_nanos() as f64 / 1e9;
         self.plan(run.world, run.report.seed);
         self.measure_impact(run.world);
+        self.watch_presence(run.world);
 
         // Faults. They are over once uplinks have drained and leaves have ended.
         run.world.run_for(Duration::ZERO)?;
