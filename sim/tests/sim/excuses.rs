@@ -289,3 +289,17 @@ fn a_cluster_that_does_not_run_keeps_no_limit() {
     }
     undecided("expect = { no_false_failure = true, except = '1..' }");
 }
+
+#[test]
+fn a_write_that_its_node_cannot_send_counts_as_refused() {
+    let keys = "group = [{ nodes = 0, wires = 'memberlist' }]
+        work = [{ every = '1s', state.nodes = '0..2' }]
+        expect.state_visible_within = '5s'";
+    let report = run(TWELVE, keys);
+    assert!(found(&report).contains("cannot carry a write"), "{report}");
+    assert!(report.tally("writes refused") > Some(0), "{report}");
+    for remedy in ["allow_refusals = true", "except = 0"] {
+        let report = run(TWELVE, &format!("{keys}\nexpect.{remedy}"));
+        assert!(report.held(), "{remedy}: {report}");
+    }
+}

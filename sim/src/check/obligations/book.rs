@@ -1,9 +1,10 @@
 //! Follows all work of one kind to its deadline, and keeps the account of it.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use serf_core::sorted::{SortedMap, SortedSet};
-use serf_core::{Answer, CommandError, Event, Instant, Name, StateScope};
+use serf_core::{Answer, Event, Instant, Name, StateScope};
 
 use super::work::{Key, Work};
 use super::{Claim, Standing, Terms};
@@ -140,6 +141,9 @@ impl Book {
                     });
                 }
             }
+            (WorkKind::Write, What::Wrote { .. }) => {
+                self.refuse(seen, None, &"its wire format cannot carry a write", terms);
+            }
             (WorkKind::Write, What::Event(Event::StateChanged { member })) => {
                 self.on_state(scene, Some(index(member)?), seen.node);
             }
@@ -168,7 +172,7 @@ impl Book {
         &mut self,
         seen: &Observation<'_>,
         to: Option<usize>,
-        error: &CommandError,
+        error: &dyn Display,
         terms: &dyn Terms,
     ) {
         let is_other_member = |node: usize| node != seen.node && seen.world.hosts[node].is_up();
