@@ -264,3 +264,9 @@ fn a_negligible_fault_moves_no_period_of_a_partition() {
     let jumbo = "{ for = '180s', link = { side = 1, other = 2, mtu = 9000 } }";
     assert_eq!(periods(&[("fault.1", jumbo)]), periods(&[]));
 }
+
+#[test]
+fn a_query_with_a_tag_filter_is_judged_too() {
+    let filtered = ("work.0.filter_tags", "{ role = '.*' }");
+    fails_with(&[&MUTE[..], &[filtered]].concat(), "has no response from");
+}

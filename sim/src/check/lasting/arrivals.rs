@@ -5,6 +5,7 @@ use std::time::Duration;
 use serf_core::sorted::SortedMap;
 use serf_core::{Answer, CommandId, Event, Instant, LamportTime, Name, QueryKey, StateScope};
 
+use super::filters::addressed;
 use super::writes::{Owner, Write, Writes};
 use crate::check::{Observation, Operation, What};
 use crate::node_set::NodeSet;
@@ -120,12 +121,15 @@ pub(crate) struct Arrivals {
     writes: Writes,
     /// Whether refused work has a journey too.
     pub(crate) counts_refusals: bool,
+    /// Whether a query with a tag filter has one, to the nodes that pass the filter when it is sent.
+    follows_tag_filters: bool,
 }
 
 impl Arrivals {
-    pub(crate) fn new(counts_refusals: bool) -> Self {
+    pub(crate) fn new(counts_refusals: bool, follows_tag_filters: bool) -> Self {
         Self {
             counts_refusals,
+            follows_tag_filters,
             ..Self::default()
         }
     }
@@ -149,15 +153,14 @@ impl Arrivals {
                 let key = Key::Event(ltime, name.to_owned(), payload.len());
                 self.begin(seen, key, due().collect(), None);
             }
-            // Which nodes a tag filter selects depends on when the query arrives.
-            What::Addressed { query, params } if params.filter_tags.is_empty() => {
-                let names = &params.filter_nodes;
-                let is_addressed =
-                    |&node: &usize| names.is_empty() || names.contains(world.name(node));
-                let addressed: NodeSet = due().filter(is_addressed).collect();
-                self.begin(seen, Key::Query(query), addressed.clone(), None);
+            // Random scenarios change tags while a query is on its way.
+            What::Addressed { query, params }
+                if self.follows_tag_filters || params.filter_tags.is_empty() =>
+            {
+                let asked = addressed(world, params, due());
+                self.begin(seen, Key::Query(query), asked.clone(), None);
                 if world.hosts.answering {
-                    self.begin(seen, Key::Response(query), addressed, None);
+                    self.begin(seen, Key::Response(query), asked, None);
                 }
             }
             What::Wrote { scope, batch } if world.uses_native_wire(seen.node) => {

@@ -1,10 +1,11 @@
 //! Judges a cluster while a network fault lasts.
 //!
 //! - `graph`: which nodes can reach each other, and so what they must think of each other
-//! - `arrivals`, `writes`: follow each piece of work to the nodes that should get it
+//! - `arrivals`, `filters`, `writes`: follow each piece of work to the nodes that should get it
 //! - `settles`: the check
 
 mod arrivals;
+pub(super) mod filters;
 mod graph;
 mod settles;
 pub(super) mod writes;

@@ -183,7 +183,7 @@ impl Settles {
             if since.is_none_or(|since| world.now() < since + self.within) {
                 return Ok(());
             }
-            self.arrivals = Arrivals::new(self.counts_refusals);
+            self.arrivals = Arrivals::new(self.counts_refusals, self.is_stated);
             self.position = 0;
             let graph = self.settled.insert(Graph::of(world));
             judge_views(world, graph)

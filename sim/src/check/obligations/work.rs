@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use regex::Regex;
 use serf_core::{CommandId, Instant, LamportTime, QueryKey, QueryParams};
 
 use crate::check::Observation;
+use crate::check::lasting::filters::addressed;
 use crate::check::lasting::writes::{Owner, Write};
 use crate::node_set::NodeSet;
 use crate::world::{Symptom, World};
@@ -80,21 +80,7 @@ impl Work {
 
     /// Restricts a query to the nodes that pass its filters.
     pub(super) fn address(&mut self, world: &World, params: &QueryParams) {
-        let patterns = params.filter_tags.iter();
-        let patterns = Vec::from_iter(patterns.map(|(key, pattern)| (key, Regex::new(pattern))));
-        let passes = |&node: &usize| {
-            let matches = |(key, pattern): &(&String, Result<Regex, _>)| {
-                let value = world
-                    .node(node)
-                    .and_then(|own| own.local().tags().remove(*key));
-                pattern
-                    .as_ref()
-                    .is_ok_and(|pattern| pattern.is_match(&value.unwrap_or_default()))
-            };
-            let names = &params.filter_nodes;
-            (names.is_empty() || names.contains(world.name(node))) && patterns.iter().all(matches)
-        };
-        self.waiting = self.waiting.iter().filter(passes).collect();
+        self.waiting = addressed(world, params, self.waiting.iter());
         self.is_tested |= params.filter_nodes == [world.name(self.origin).clone()];
         if params.request_ack {
             self.unacked = self.waiting.clone();

@@ -74,7 +74,7 @@ impl Impact {
             start: world.now(),
             episodes,
             borders,
-            arrivals: Arrivals::new(!model.expect.allow_refusals),
+            arrivals: Arrivals::new(!model.expect.allow_refusals, true),
             ..Self::default()
         }
     }
