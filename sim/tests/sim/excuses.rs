@@ -303,3 +303,16 @@ fn a_write_that_its_node_cannot_send_counts_as_refused() {
         assert!(report.held(), "{remedy}: {report}");
     }
 }
+
+#[test]
+fn a_share_of_missing_members_is_never_rounded_up() {
+    let crash = "fault = [{ at = '5s', crash.nodes = 1 }]";
+    let with = |share: &str| {
+        run(
+            TWELVE,
+            &format!("{crash}\nexpect.missing_at_once = '{share}'"),
+        )
+    };
+    assert!(found(&with("8%")).contains("lacks 1"));
+    assert!(with("9%").held());
+}

@@ -8,7 +8,11 @@ use crate::check::{Account, Check, Observation, Tally, Verdict, What, describe};
 use crate::node_set::NodeSet;
 use crate::rows::grown;
 use crate::scenario::format::model::Model;
+use crate::scenario::format::values::nodes::Part;
 use crate::world::{WARM_UP, World};
+
+/// Makes up for a share that a float holds as slightly less.
+const ROUNDING: f64 = 1e-9;
 
 /// Counts the members that each running node does not list as alive, whether they run or not.
 ///
@@ -25,8 +29,14 @@ pub(super) struct Missing {
 }
 
 impl Model {
-    pub(super) fn most_missing(&self) -> Option<usize> {
-        Some(self.expect.missing_at_once?.of(self.cluster.nodes))
+    /// Returns the limit as a count. A share is rounded down, because one more member would exceed it.
+    pub(in crate::scenario) fn most_missing(&self) -> Option<usize> {
+        Some(match self.expect.missing_at_once? {
+            Part::Count(most) => most,
+            Part::Percent(percent) => {
+                (self.cluster.nodes as f64 * percent / 100.0 + ROUNDING) as usize
+            }
+        })
     }
 }
 

@@ -199,8 +199,7 @@ fn keep_nodes(model: &mut Model, wanted: usize) {
             .into();
     }
     // A share of fewer nodes would be a stricter limit, which a single crash can exceed.
-    let missing = model.expect.missing_at_once;
-    model.expect.missing_at_once = missing.map(|part| Part::Count(part.of(count)));
+    model.expect.missing_at_once = model.most_missing().map(Part::Count);
     let first_late = count - model.cluster.late;
     model.cluster.late = kept.iter().filter(|&&node| node >= first_late).count();
     model.cluster.nodes = wanted;
