@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
+use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Instant, Member, Node, Status};
 
 use crate::check::{Check, Tally, Verdict};
 use crate::rows::grown;
-use crate::world::{Duty, Truth, World};
+use crate::world::{Duty, Excuse, Truth, World};
 
 /// Checks that all [views](crate::check::Views) are correct once the world has been
 /// [healed](World::healed_since) for the [settling time](crate::check::settling_time), and stay so.
@@ -74,7 +74,8 @@ const MAX_VIEWS: usize = 8;
 ///
 /// In a [healed](World::healed_since) world with lossless links, two nodes that list each other as
 /// alive must not disagree about a member for more than ten probe intervals without receiving an
-/// update.
+/// update. A node is owed that while most others list it at its address. One that has moved gets no answers
+/// from those that still wait for its former address to fail.
 ///
 /// It skips worlds that use the memberlist wire format or a `retransmit_mult` of 1. It also ignores
 /// whether a member has failed, which each node verifies itself.
@@ -82,7 +83,16 @@ const MAX_VIEWS: usize = 8;
 pub struct Differences {
     /// Each node's member checksum, and when it last changed.
     digests: Vec<(u64, Instant)>,
+    /// The nodes that lack an update, and that most others do not list. Their time begins once they are listed.
+    unlisted: SortedSet<usize>,
     comparisons: u64,
+}
+
+fn is_listed_by_most(world: &World, node: usize) -> bool {
+    let listers = world
+        .running()
+        .filter(|&peer| world.lists_alive(peer, node));
+    listers.count() * 2 > world.running().count()
 }
 
 /// Returns a live member about which `behind` lacks an update that `ahead` has.
@@ -109,10 +119,12 @@ impl Check for Differences {
     fn sample(&mut self, world: &World) {
         for (index, node) in world.nodes() {
             let known = grown(&mut self.digests, index);
-            if known.0 != node.members_digest() {
+            if known.0 != node.members_digest() || self.unlisted.contains(&index) {
                 *known = (node.members_digest(), world.now());
             }
         }
+        self.unlisted
+            .retain(|&node| world.hosts[node].is_up() && !is_listed_by_most(world, node));
     }
 
     fn verify(&mut self, world: &World) -> Verdict {
@@ -134,7 +146,11 @@ impl Check for Differences {
                     && world.lists_alive(other, one)
                     && let Some(member) = missed_update(world, ahead, behind)
                 {
-                    bail!("for {bound:?}, node {other} has lacked node {one}'s {member:?}");
+                    let is_unlisted = !is_listed_by_most(world, other);
+                    if !world.excuses(Duty::Repair, is_unlisted.then_some(Excuse::Unlisted)) {
+                        bail!("for {bound:?}, node {other} has lacked node {one}'s {member:?}");
+                    }
+                    self.unlisted.insert(other);
                 }
             }
         }
