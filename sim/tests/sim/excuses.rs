@@ -316,3 +316,22 @@ fn a_share_of_missing_members_is_never_rounded_up() {
     assert!(found(&with("8%")).contains("lacks 1"));
     assert!(with("9%").held());
 }
+
+#[test]
+fn simultaneous_pauses_of_both_ends_count_once() {
+    let keys = "lasts = '20s'\ncluster = { nodes = 2, joined = true }\nnetwork.latency = '200ms'
+        work = [{ from = '5s', until = '6s', every = '1s', event.nodes = 0 }]
+        fault = [{ at = '5s 10ms', for = '90ms', pause.nodes = 'all' }]";
+    let report = run(keys, "expect.delivered_to_all_within = '50ms'");
+    assert!(found(&report).contains("did not deliver"), "{report}");
+}
+
+#[test]
+fn a_negligible_fault_does_not_lower_the_mean_traffic_by_lengthening_the_run() {
+    let busy = "lasts = '20s'\ncluster = { nodes = 8, joined = true }
+        work = [{ every = '100ms', until = '19s', event.payload = 200 }]
+        expect.bytes_per_node_per_second = 1000";
+    assert!(!run(busy, "").held());
+    let drift = "fault = [{ at = '1s', for = '10m', drift = { nodes = 1, ppm = 1 } }]";
+    assert!(!run(busy, drift).held());
+}

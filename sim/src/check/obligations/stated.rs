@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use serf_core::Instant;
-use serf_core::sorted::SortedMap;
+use serf_core::sorted::{SharedSort as _, SortedMap};
 
 use super::{Claim, History, Standing, Terms};
 use crate::check::{Graph, Observation, Operation, What, WorkKind};
@@ -144,25 +144,45 @@ impl Terms for Stated {
         let mut lasting = None;
         // One gap can postpone the deadline into another.
         for _ in 0..sources.len() {
-            let mut added = Duration::ZERO;
+            let mut delays = Vec::new();
             for (gaps, excuse) in &sources {
-                let mut longest = Duration::ZERO;
+                let mut longest = Gap::default();
                 for gap in gaps.iter().filter(|gap| gap.from <= due) {
                     if gap.length() >= outage {
                         return Standing::Excused(*excuse);
                     }
-                    longest = longest.max(gap.until.since(gap.from.max(claim.since)));
+                    let delay = Gap {
+                        from: gap.from.max(claim.since),
+                        until: gap.until,
+                    };
+                    if delay.length() > longest.length() {
+                        longest = delay;
+                    }
                     if gap.until == world.now() {
                         lasting = Some(*excuse);
                     }
                 }
-                added += longest;
+                if !longest.length().is_zero() {
+                    delays.push(longest);
+                }
             }
-            due = bare + added;
+            due = bare + covered_time(delays);
         }
         match lasting {
             Some(excuse) if due >= world.now() => Standing::Postponed(excuse),
             _ => Standing::Due(due),
         }
     }
+}
+
+/// Returns the time for which at least one of the gaps lasts. Work that waits for two of them at once waits only once.
+fn covered_time(mut gaps: Vec<Gap>) -> Duration {
+    gaps.shared_sort_by_key(|gap| gap.from);
+    let mut total = Duration::ZERO;
+    let mut reached = Instant::ZERO;
+    for gap in gaps {
+        total += gap.until.since(gap.from.max(reached));
+        reached = reached.max(gap.until);
+    }
+    total
 }

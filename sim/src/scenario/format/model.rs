@@ -228,7 +228,7 @@ impl Model {
     /// Describes the fault or work that makes a run longer than `lasts`, if there is one.
     #[must_use]
     pub fn overrun(&self) -> Option<String> {
-        let end = self.calm_from();
+        let end = self.runs_until();
         let lasts = self.lasts;
         if end <= lasts.0 {
             return None;

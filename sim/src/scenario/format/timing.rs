@@ -18,6 +18,12 @@ impl Model {
         self.end_of(|fault| !self.is_negligible(fault))
     }
 
+    /// Returns when the last fault ends for which a run goes on beyond `lasts`. A negligible one that has begun by then
+    /// must not lengthen the run, which would lower its mean traffic.
+    pub(in crate::scenario) fn runs_until(&self) -> Duration {
+        self.end_of(|fault| !self.is_negligible(fault) || fault.at >= self.lasts)
+    }
+
     fn end_of(&self, counts: impl Fn(&Fault) -> bool) -> Duration {
         let faults = self
             .faults

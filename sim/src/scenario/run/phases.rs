@@ -37,7 +37,7 @@ impl Model {
         ending: &mut Ending,
         watch: &mut dyn FnMut(&World, Progress) -> bool,
     ) -> Result<(), Failure> {
-        let total = self.lasts.0.max(self.calm_from());
+        let total = self.lasts.0.max(self.runs_until());
         let mut run = Run {
             world,
             report,
