@@ -178,7 +178,7 @@ pub(crate) enum StreamContent {
     /// The direct message with this id.
     Direct(u64),
     /// The full state for a push/pull. It is a refusal if all of the names are refused; see
-    /// `Admission::unknown_names`.
+    /// `Members::unknown_joiners`.
     Sync {
         join: bool,
         /// Whether a backlog of events and keys may be left to repair.

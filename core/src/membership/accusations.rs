@@ -32,7 +32,7 @@ impl Members {
             return Change::None;
         };
         if slot == cx.me {
-            return self.on_accused(suspect, cx);
+            return self.on_accused(suspect, State::Suspect, cx);
         }
         if !state.is_live() {
             return Change::None;
@@ -173,7 +173,7 @@ impl Members {
 
     /// Handles a peer's report that a member is dead. It has had time to refute there, so it gets
     /// the minimum timeout here.
-    pub(crate) fn on_reported_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
+    fn on_reported_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
         let change = self.on_suspect(dead, cx);
         let slot = self.table.find(dead.name);
         let known = |slot| self.table.get(slot).map(|it| it.incarnation);
@@ -181,6 +181,12 @@ impl Members {
             self.hasten_suspicion(slot, cx);
         }
         change
+    }
+
+    /// Handles another member that a push/pull lists as dead. It only becomes a suspect, so that it can still refute.
+    pub(crate) fn on_listed_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
+        self.mark_refused_dead(dead);
+        self.on_reported_dead(dead, cx)
     }
 
     /// Verifies a member's address within the minimum timeout. Unlike probes, that works for many members at
@@ -226,11 +232,12 @@ impl Members {
     /// Handles a dead message. In the member's own name it is a departure. Otherwise it makes a
     /// live member a suspect, unless this node has verified the failure.
     pub(crate) fn on_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
+        self.mark_refused_dead(dead);
         let Some((slot, state, known)) = self.accused(dead, cx) else {
             return Change::None;
         };
         if slot == cx.me {
-            return self.on_accused(dead, cx);
+            return self.on_accused(dead, State::Dead, cx);
         }
         let left = dead.from == dead.name;
         let changed = match state {
@@ -283,12 +290,12 @@ impl Members {
     }
 
     /// Handles an accusation of this node.
-    fn on_accused(&mut self, accusation: &Accusation<'_>, cx: &mut Cx) -> Change {
+    fn on_accused(&mut self, accusation: &Accusation<'_>, claimed: State, cx: &mut Cx) -> Change {
         if !cx.is_running() {
             return Change::None;
         }
         let accuser = Name::try_from(accusation.from).ok();
-        self.refute(accusation.incarnation, accuser, cx)
+        self.refute(claimed, accusation.incarnation, accuser, cx)
     }
 
     pub(crate) fn report_suspect(&self, slot: Slot, by: Accuser, cx: &mut Cx) {

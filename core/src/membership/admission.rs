@@ -19,7 +19,7 @@ use super::table::record::{Record, State};
 use super::{MAX_SIDE_LIST, Members, Source};
 use crate::context::Cx;
 use crate::context::outbox::Output;
-use crate::event::Event;
+use crate::event::{Event, Exclusion};
 use crate::member::Name;
 use crate::sorted::SortedMap;
 use crate::time::Instant;
@@ -32,7 +32,7 @@ const REFUSED_FOR: Duration = Duration::from_secs(60);
 
 /// The waiting and the refused newcomers.
 #[derive(Debug, Clone, Default, Saved)]
-pub(crate) struct Admission {
+pub(super) struct Admission {
     waiting: SortedMap<Name, Waiting>,
     refused: SortedMap<Name, Refused>,
 }
@@ -57,7 +57,7 @@ struct Refused {
 
 impl Admission {
     /// Asks the application about a newcomer, unless it is waiting or refused.
-    pub(crate) fn ask(&mut self, name: &Name, alive: &Alive<'_>, source: Source, cx: &mut Cx) {
+    fn ask(&mut self, name: &Name, alive: &Alive<'_>, source: Source, cx: &mut Cx) {
         if let Some(refused) = self.refused.get_mut(name) {
             refused.listed = true;
             let record = &mut refused.record;
@@ -91,14 +91,6 @@ impl Admission {
         }
     }
 
-    pub(crate) fn is_waiting(&self) -> bool {
-        !self.waiting.is_empty()
-    }
-
-    pub(crate) fn refuses(&self, name: RawName<'_>) -> bool {
-        core::str::from_utf8(name.as_bytes()).is_ok_and(|it| self.refused.contains_key(it))
-    }
-
     fn refuse(&mut self, record: Record, reason: &str, now: Instant) {
         if self.refused.len() >= MAX_SIDE_LIST {
             self.refused.clear();
@@ -113,68 +105,143 @@ impl Admission {
         self.refused.insert(name, refused);
     }
 
+    fn listed(&self) -> impl Iterator<Item = &Record> {
+        let listed = self.refused.values().filter(|it| it.listed);
+        listed.map(|it| &it.record)
+    }
+}
+
+/// What follows from the application's decision on a newcomer.
+#[derive(Debug)]
+pub(crate) enum Decision {
+    /// No decision was pending for it.
+    Unasked,
+    /// It is not to be added: it is refused, or has meanwhile become a member or been banned.
+    Dropped,
+    /// It is to be added.
+    Admitted(Waiting),
+}
+
+impl Members {
+    pub(crate) fn enable_admission(&mut self) {
+        self.admission.get_or_insert_default();
+    }
+
+    /// Returns the name of a newcomer that may be added at once. With an admission rule, it asks the application instead.
+    pub(crate) fn screen(
+        &mut self,
+        alive: &Alive<'_>,
+        source: Source,
+        cx: &mut Cx,
+    ) -> Option<Name> {
+        let name = self.admissible(alive, cx)?;
+        if self.bans.blocks_name(alive.name, alive.addr, cx) {
+            return None;
+        }
+        let Some(admission) = &mut self.admission else {
+            return Some(name);
+        };
+        admission.ask(&name, alive, source, cx);
+        None
+    }
+
+    /// Applies the application's decision on a waiting newcomer.
+    pub(crate) fn decide(
+        &mut self,
+        member: &str,
+        verdict: Result<(), &str>,
+        cx: &mut Cx,
+    ) -> Decision {
+        let Some(admission) = &mut self.admission else {
+            return Decision::Unasked;
+        };
+        let Some(waiting) = admission.waiting.remove(member) else {
+            return Decision::Unasked;
+        };
+        let alive = waiting.record.alive();
+        if let Err(reason) = verdict {
+            admission.refuse(waiting.record.clone(), reason, cx.now);
+            cx.counters.refused_members += 1;
+            self.report_excluded(&alive, Exclusion::Refused(reason.to_owned()), cx);
+            return Decision::Dropped;
+        }
+        admission.refused.remove(member);
+        if self.named(alive.name).is_some() || self.bans.contains(alive.name) {
+            return Decision::Dropped;
+        }
+        Decision::Admitted(waiting)
+    }
+
+    /// Returns `true` if a newcomer awaits the application's decision.
+    pub(crate) fn awaits_decision(&self) -> bool {
+        self.admission
+            .as_ref()
+            .is_some_and(|it| !it.waiting.is_empty())
+    }
+
+    /// Returns `true` if a node is a member, or there is no admission rule.
+    pub(crate) fn is_admitted(&self, name: RawName<'_>) -> bool {
+        self.admission.is_none() || self.named(name).is_some()
+    }
+
+    pub(crate) fn is_refused(&self, name: RawName<'_>) -> bool {
+        self.admission.as_ref().is_some_and(|admission| {
+            str::from_utf8(name.as_bytes()).is_ok_and(|it| admission.refused.contains_key(it))
+        })
+    }
+
     /// Applies a dead message to a refused member.
-    pub(crate) fn on_dead(&mut self, dead: &Accusation<'_>) {
-        let name = core::str::from_utf8(dead.name.as_bytes());
-        if let Some(refused) = name.ok().and_then(|name| self.refused.get_mut(name))
+    pub(super) fn mark_refused_dead(&mut self, dead: &Accusation<'_>) {
+        if let Some(admission) = &mut self.admission
+            && let Ok(name) = str::from_utf8(dead.name.as_bytes())
+            && let Some(refused) = admission.refused.get_mut(name)
             && dead.incarnation >= refused.record.incarnation
         {
             refused.record.set_state(State::Dead);
         }
     }
 
-    /// Returns the refused members' share of the live digest.
-    pub(crate) fn live_digest(&self) -> u64 {
-        let shares = self.refused_records().map(Record::live_share);
-        shares.fold(0, u64::wrapping_add)
+    /// Returns the refused members as other nodes know them.
+    pub(super) fn refused_records(&self) -> impl Iterator<Item = &Record> {
+        self.admission.iter().flat_map(|it| it.listed())
     }
 
-    /// Returns the refused members as other nodes know them.
-    pub(crate) fn refused_records(&self) -> impl Iterator<Item = &Record> {
-        let listed = self.refused.values().filter(|it| it.listed);
-        listed.map(|it| &it.record)
+    /// Adds each refused member's `share` to a `digest` of the table.
+    #[inline(always)]
+    pub(super) fn add_refused(&self, digest: u64, share: fn(&Record) -> u64) -> u64 {
+        match &self.admission {
+            None => digest,
+            Some(admission) => admission
+                .listed()
+                .map(share)
+                .fold(digest, u64::wrapping_add),
+        }
     }
 
     /// Stops counting refused members until a peer announces them again. A difference that repair
     /// does not resolve may be a newcomer that no node admitted.
     pub(crate) fn unlist_refused(&mut self) {
-        for refused in self.refused.values_mut() {
-            refused.listed = false;
+        if let Some(admission) = &mut self.admission {
+            for refused in admission.refused.values_mut() {
+                refused.listed = false;
+            }
         }
     }
 
-    /// Applies the verdict on a waiting newcomer. Returns it, or `None` if it was not waiting.
-    pub(crate) fn decide(
-        &mut self,
-        member: &str,
-        verdict: Result<(), &str>,
-        cx: &mut Cx,
-    ) -> Option<Waiting> {
-        let waiting = self.waiting.remove(member)?;
-        if let Err(reason) = verdict {
-            self.refuse(waiting.record.clone(), reason, cx.now);
-            cx.counters.refused_members += 1;
-        } else {
-            self.refused.remove(member);
-        }
-        Some(waiting)
-    }
-
-    /// Returns the names in a join if all are unknown here, and otherwise none.
-    pub(crate) fn unknown_names(
+    /// Returns the names in a join if all are unknown here, and otherwise none. Only an admission rule needs them.
+    pub(crate) fn unknown_joiners(
         &self,
         sync: &Sync<'_>,
         peer: SocketAddr,
         wire: Wire,
-        members: &Members,
         cx: &Cx,
     ) -> Box<[Name]> {
-        if !sync.join {
+        if !sync.join || self.admission.is_none() {
             return Box::default();
         }
         let mut names = alloc::vec::Vec::new();
         for SyncEntry { state, alive, .. } in sync_entries(sync, peer, wire, cx) {
-            if alive.name != cx.name && members.named(alive.name).is_some() {
+            if alive.name != cx.name && self.named(alive.name).is_some() {
                 return Box::default();
             }
             if matches!(state, SyncState::Alive | SyncState::Suspect) {
@@ -184,11 +251,11 @@ impl Admission {
         names.into()
     }
 
-    /// Returns the reason for declining a join, if all of its members are refused.
-    pub(crate) fn refusal(&self, unknown_names: &[Name]) -> Option<String> {
-        let refused = &self.refused;
-        let first = refused.get(unknown_names.first()?)?;
-        let all = unknown_names.iter().all(|name| refused.contains_key(name));
+    /// Returns the reason for declining a join, if all of its [unknown members](Self::unknown_joiners) are refused.
+    pub(crate) fn refusal(&self, joiners: &[Name]) -> Option<String> {
+        let refused = &self.admission.as_ref()?.refused;
+        let first = refused.get(joiners.first()?)?;
+        let all = joiners.iter().all(|name| refused.contains_key(name));
         all.then(|| alloc::format!("{NOT_ADMITTED}{}", first.reason))
     }
 }

@@ -113,7 +113,7 @@ impl Members {
             return Change::None;
         }
         if is_own {
-            return self.refute(incarnation, None, cx);
+            return self.refute(State::Alive, incarnation, None, cx);
         }
         let before = record.state();
         self.mark_alive(slot, before, incarnation, cx);
@@ -133,7 +133,7 @@ impl Members {
     }
 
     /// Validates a newcomer and returns its name. A rejection is counted.
-    pub(crate) fn admissible(&mut self, alive: &Alive<'_>, cx: &mut Cx) -> Option<Name> {
+    pub(super) fn admissible(&mut self, alive: &Alive<'_>, cx: &mut Cx) -> Option<Name> {
         match Name::try_from(alive.name) {
             Ok(name) => self.is_plausible(alive, 0, cx).then_some(name),
             Err(invalid) => {
@@ -183,7 +183,14 @@ impl Members {
             return Change::None;
         }
         // The announcement is most likely from an earlier run of this node.
-        self.refute(alive.incarnation, None, cx)
+        self.refute(State::Alive, alive.incarnation, None, cx)
+    }
+
+    /// Returns `true` if a probe should test whether a member whose name is claimed is still at its address. One
+    /// that was a suspect before the claim has been probed already.
+    pub(crate) fn is_holder_untested(&self, slot: Slot, cx: &Cx) -> bool {
+        let is_live = self.get(slot).is_some_and(|it| it.state().is_live());
+        is_live && self.table.age(slot, cx.now).is_zero()
     }
 
     /// Notes that a member has answered a probe at its address, so it has not moved.
@@ -192,12 +199,18 @@ impl Members {
         self.table.dismiss_claim(slot);
     }
 
-    /// Announces this node with an incarnation above `claimed`.
-    pub(super) fn refute(&mut self, claimed: u32, accuser: Option<Name>, cx: &mut Cx) -> Change {
+    /// Announces this node with an incarnation above that of an update that lists it as `claimed`.
+    pub(super) fn refute(
+        &mut self,
+        claimed: State,
+        incarnation: u32,
+        accuser: Option<Name>,
+        cx: &mut Cx,
+    ) -> Change {
         let known = self.table.get(cx.me).map_or(0, |own| own.incarnation);
-        let incarnation = known.max(claimed).saturating_add(1);
+        let incarnation = known.max(incarnation).saturating_add(1);
         self.transition(cx.me, Transition::Alive { incarnation }, cx);
-        Change::RefutedHere { accuser }
+        Change::RefutedHere { claimed, accuser }
     }
 
     /// Returns `true` if an announcement is plausible, and counts it otherwise.

@@ -9,8 +9,10 @@ use core::net::SocketAddr;
 
 use serf_derive::Saved;
 
+use super::table::record::State;
 use super::{Members, same_endpoint};
 use crate::context::Cx;
+use crate::event::{Cause, MemberEventKind};
 use crate::member::{Name, Slot};
 use crate::sorted::SortedMap;
 use crate::wire::message::{RawName, StreamMessage, SyncState};
@@ -21,20 +23,6 @@ use crate::wire::{Wire, memberlist, native};
 pub(crate) struct Bans(SortedMap<Name, Option<SocketAddr>>);
 
 impl Bans {
-    /// Replaces the banned names. Returns the members that must be removed.
-    pub(crate) fn replace(&mut self, names: &[Name], members: &Members, cx: &Cx) -> Vec<Slot> {
-        let others = names.iter().filter(|name| **name != cx.name);
-        self.0 = others
-            .map(|name| (name.clone(), self.0.get(name).copied().flatten()))
-            .collect();
-        let known = self.0.iter_mut().filter_map(|(name, addr)| {
-            let slot = members.table().find(name.into())?;
-            *addr = Some(members.get(slot)?.profile.addr);
-            Some(slot)
-        });
-        known.collect()
-    }
-
     pub(crate) fn contains(&self, name: RawName<'_>) -> bool {
         str::from_utf8(name.as_bytes()).is_ok_and(|name| self.0.contains_key(name))
     }
@@ -55,27 +43,46 @@ impl Bans {
         cx.counters.refused_members += 1;
         true
     }
+}
+
+impl Members {
+    /// Replaces the banned names, and reports the members among them as left. Returns those, to be removed.
+    pub(crate) fn ban(&mut self, names: &[Name], cx: &mut Cx) -> Vec<Slot> {
+        let Bans(bans) = &mut self.bans;
+        let others = names.iter().filter(|name| **name != cx.name);
+        *bans = others
+            .map(|name| (name.clone(), bans.get(name).copied().flatten()))
+            .collect();
+        let known = bans.iter_mut().filter_map(|(name, addr)| {
+            let slot = self.table.find(name.into())?;
+            let record = self.table.get(slot)?;
+            *addr = Some(record.profile.addr);
+            let mut left = record.clone();
+            left.set_state(State::Left);
+            if left.status() != record.status() {
+                cx.member_event(&left, MemberEventKind::Leave, Cause::Banned);
+            }
+            Some(slot)
+        });
+        known.collect()
+    }
 
     /// Returns whether a datagram comes from a banned node.
     #[inline]
-    pub(crate) fn blocks_datagram(
-        &mut self,
-        from: SocketAddr,
-        members: &Members,
-        cx: &mut Cx,
-    ) -> bool {
-        let mut addrs = self.0.values_mut();
-        let Some(addr) = addrs.find(|addr| addr.is_some_and(|addr| same_endpoint(addr, from)))
-        else {
-            return false;
-        };
-        if members.is_live_at(from) {
-            // Another member has taken over the address.
-            *addr = None;
+    pub(crate) fn blocks_datagram(&mut self, from: SocketAddr, cx: &mut Cx) -> bool {
+        let is_sender = |addr: &Option<_>| addr.is_some_and(|addr| same_endpoint(addr, from));
+        if !self.bans.0.values().any(is_sender) {
             return false;
         }
-        cx.counters.refused_members += 1;
-        true
+        if !self.is_live_at(from) {
+            cx.counters.refused_members += 1;
+            return true;
+        }
+        // Another member has taken over the address.
+        if let Some(addr) = self.bans.0.values_mut().find(|addr| is_sender(addr)) {
+            *addr = None;
+        }
+        false
     }
 
     /// Returns whether a probe or push/pull on a stream comes from a banned node.
@@ -84,16 +91,15 @@ impl Bans {
         message: &StreamMessage<'_>,
         peer: SocketAddr,
         wire: Wire,
-        members: &Members,
         cx: &Cx,
     ) -> bool {
         match (message, wire) {
-            _ if self.0.is_empty() => false,
-            (StreamMessage::Ping(ping), _) => self.contains(ping.source_name),
+            _ if self.bans.0.is_empty() => false,
+            (StreamMessage::Ping(ping), _) => self.bans.contains(ping.source_name),
             // A node is the first entry of its own table.
             (StreamMessage::Sync(sync), Wire::Native) => {
                 let first = native::SyncEntries::new(sync).next();
-                matches!(first, Some(Ok(sender)) if self.contains(sender.alive.name))
+                matches!(first, Some(Ok(sender)) if self.bans.contains(sender.alive.name))
             }
             // HashiCorp Serf shuffles its table. The sender is a live entry that uses this wire format,
             // and one at the peer's IP address if there is any.
@@ -102,11 +108,11 @@ impl Bans {
                 let mut all_at_peer = None;
                 let mut all = None;
                 for entry in entries.filter(|entry| entry.state == SyncState::Alive) {
-                    let known = members.named(entry.alive.name);
+                    let known = self.named(entry.alive.name);
                     if known.is_some_and(|known| cx.dest(&known.profile).wire == Wire::Native) {
                         continue;
                     }
-                    let banned = self.contains(entry.alive.name);
+                    let banned = self.bans.contains(entry.alive.name);
                     *all.get_or_insert(true) &= banned;
                     if entry.alive.addr.ip().to_canonical() == peer.ip().to_canonical() {
                         *all_at_peer.get_or_insert(true) &= banned;

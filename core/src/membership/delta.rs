@@ -24,18 +24,29 @@ pub(crate) enum MemberItem<'a> {
 }
 
 impl Members {
-    /// Lists the entries. `refused` are members of the cluster that this node keeps out of its table.
-    pub(crate) fn entries<'a>(
-        &'a self,
-        refused: impl Iterator<Item = &'a Record>,
-        clock: LamportTime,
-    ) -> Vec<Entry> {
-        let records = self.table.iter().map(|(_, record)| record).chain(refused);
+    /// Returns a hash of the live members and the clock. Like the entries, it covers the members that the admission
+    /// rule has refused, because peers list them.
+    #[inline(always)]
+    pub(crate) fn checksum(&self) -> u64 {
+        let live = self.add_refused(self.table.live_digest(), Record::live_share);
+        live.wrapping_add(self.clock.time().get())
+    }
+
+    /// Returns a hash of the live members' metadata. The digests of earlier releases do not cover it.
+    #[inline(always)]
+    pub(crate) fn meta_checksum(&self) -> u64 {
+        self.add_refused(self.table.meta_digest(), Record::meta_share)
+    }
+
+    /// Lists the entries.
+    pub(crate) fn entries(&self) -> Vec<Entry> {
+        let members = self.table.iter().map(|(_, record)| record);
+        let records = members.chain(self.refused_records());
         let live = records.filter(|record| record.state().is_live());
         let mut entries = Vec::with_capacity(self.table.live() + 1);
         entries.push(Entry {
             key: 0,
-            version: (clock.get(), 0),
+            version: (self.clock.time().get(), 0),
         });
         live.for_each(|it| {
             entries.push(Entry {
@@ -47,7 +58,7 @@ impl Members {
     }
 
     /// Writes the records that may be newer than a requester's.
-    pub(crate) fn delta(&self, request: &Request, clock: LamportTime, out: &mut Delta) {
+    pub(crate) fn delta(&self, request: &Request, out: &mut Delta) {
         for (slot, record) in self.table.iter() {
             let own = version(record);
             let newer = request.version(record.profile.id).is_some_and(|theirs| {
@@ -66,7 +77,7 @@ impl Members {
                 }));
             }
         }
-        out.push(&MemberItem::Clock(clock));
+        out.push(&MemberItem::Clock(self.clock.time()));
     }
 
     /// Returns `true` if the local announcement is at least as new as the entry's, so that

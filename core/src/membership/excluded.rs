@@ -61,7 +61,7 @@ impl Members {
     }
 
     /// Emits an exclusion event, at a limited rate.
-    pub(crate) fn report_excluded(&mut self, alive: &Alive<'_>, why: Exclusion, cx: &mut Cx) {
+    pub(super) fn report_excluded(&mut self, alive: &Alive<'_>, why: Exclusion, cx: &mut Cx) {
         let name = alive.name.as_bytes();
         if self.excluded.should_report(name_hash(alive.name), cx.now) {
             cx.event(Event::Excluded {

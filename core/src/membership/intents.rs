@@ -1,12 +1,14 @@
 //! Join and leave intents (wire-protocol reference, sections 8.2 and 8.9).
 //!
-//! A member that goes silent after a leave intent has left; otherwise it has failed.
+//! A member that goes silent after a leave intent has left; otherwise it has failed. Intents are ordered by
+//! the member clock.
 
 use super::{Change, Members, Transition};
+use crate::clock::LamportTime;
 use crate::context::Cx;
 use crate::event::Cause;
 use crate::intent::Intent;
-use crate::member::{Name, Slot};
+use crate::member::{Name, Slot, Status};
 use crate::wire::message::{LeaveIntent, MemberTime, Message, RawName, SerfMessage};
 
 /// The result of applying an intent.
@@ -23,6 +25,13 @@ pub(crate) enum IntentOutcome {
 }
 
 impl Members {
+    /// Advances the clock past a peer's intent. Returns `false`, and counts it, if its time is implausible.
+    pub(crate) fn witness(&mut self, intent: Intent, cx: &mut Cx) -> bool {
+        let is_plausible = self.clock.witness(intent.ltime());
+        cx.counters.dropped_implausible += u64::from(!is_plausible);
+        is_plausible
+    }
+
     /// Applies an intent about a known member.
     pub(crate) fn on_intent(
         &mut self,
@@ -39,7 +48,10 @@ impl Members {
             return match intent.ltime() < record.intent.ltime() {
                 _ if !cx.is_running() => IntentOutcome::Old,
                 true => IntentOutcome::Superseded(record.intent),
-                false => IntentOutcome::Wrong,
+                false => {
+                    cx.counters.refutations += 1;
+                    IntentOutcome::Wrong
+                }
             };
         }
         if intent <= record.intent {
@@ -52,6 +64,20 @@ impl Members {
             before,
             cause,
         })
+    }
+
+    /// Returns the name of a known member if its intent must be rebroadcast: because it `is_new`, or because it prunes
+    /// a member that has left. The sender of a prune may have missed the leave, so its time can be the earlier one.
+    pub(crate) fn name_to_rebroadcast(
+        &self,
+        slot: Slot,
+        is_new: bool,
+        prune: bool,
+        cx: &Cx,
+    ) -> Option<Name> {
+        let record = self.get(slot)?;
+        let prunes = prune && slot != cx.me && record.status() == Status::Left;
+        (is_new || prunes).then(|| record.profile.name.clone())
     }
 
     /// Returns the intent in a memberlist push/pull, if it is later than the known one. That format does not
@@ -79,8 +105,26 @@ impl Members {
         self.intents.get(name).is_some_and(|it| it.is_leave())
     }
 
-    pub(crate) fn set_own_intent(&mut self, intent: Intent, cx: &mut Cx) {
+    /// Gives this node a new intent of a `kind`, to join or to leave, and returns it.
+    pub(crate) fn renew_own_intent(
+        &mut self,
+        kind: fn(LamportTime) -> Intent,
+        cx: &mut Cx,
+    ) -> Intent {
+        let intent = kind(self.clock.tick());
         self.transition(cx.me, Transition::Intent(intent), cx);
+        intent
+    }
+
+    /// Returns a new intent that forces a member to leave. It is not applied yet.
+    pub(crate) fn forced_leave(&mut self, name: &Name, prune: bool) -> Intent {
+        let known = self.named(name.into()).map(|record| record.intent);
+        if let Some(left) = known.filter(|it| prune && it.is_leave()) {
+            // HashiCorp's agent adds one to the time of a leave that it finds in our push/pull, and
+            // would ignore a prune with that time.
+            let _ = self.clock.witness(left.ltime().after(1));
+        }
+        Intent::leave(self.clock.tick())
     }
 
     /// Returns the name of a pinging member that is dead or leaving here, so that the ack can

@@ -8,6 +8,8 @@
 //!
 //! - `table`: storage
 //! - `apply`: announcements, and refutation
+//! - `own`: changes of this node's record
+//! - `report`: the events that a change causes
 //! - `accusations`: suspect and dead messages
 //! - `suspicion`: timers and verification of suspects
 //! - `intents`, `pending_intents`: joins and leaves
@@ -30,15 +32,18 @@ pub(crate) mod fanout;
 mod intents;
 pub(crate) mod lookup;
 pub(crate) mod order;
+mod own;
 mod pending_intents;
 mod reap;
 mod replacements;
+mod report;
 mod restored;
 pub(crate) mod scaling;
 mod slow;
 pub(crate) mod suspicion;
 pub(crate) mod table;
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -46,7 +51,9 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
+use self::admission::Admission;
 pub(crate) use self::apply::{Novelty, same_endpoint};
+use self::bans::Bans;
 pub(crate) use self::delta::MemberItem;
 use self::excluded::Excluded;
 pub(crate) use self::intents::IntentOutcome;
@@ -61,6 +68,7 @@ use self::suspicion::verdicts::Rounds;
 use self::table::Table;
 use self::table::pool::{self, ProfilePool};
 use self::table::record::{Record, State};
+use crate::clock::LamportClock;
 use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::event::Cause;
@@ -78,6 +86,11 @@ const MAX_SIDE_LIST: usize = 4096;
 #[repr(C, align(64))]
 pub(crate) struct Members {
     table: Table,
+    /// The Lamport clock of joins and leaves.
+    pub(crate) clock: LamportClock,
+    pub(crate) bans: Bans,
+    /// `None` if there is no admission rule.
+    admission: Option<Box<Admission>>,
     suspicions: Suspicions,
     rounds: Rounds,
     pings: Pings,
@@ -155,14 +168,20 @@ pub(crate) enum Change {
         before: Status,
         cause: Cause,
     },
-    /// This node has refuted an accusation with a higher incarnation.
-    RefutedHere { accuser: Option<Name> },
+    /// This node has raised its incarnation, to refute an update that listed it as `claimed`.
+    RefutedHere {
+        claimed: State,
+        accuser: Option<Name>,
+    },
 }
 
 impl Members {
     pub(crate) fn new(table: Table) -> Self {
         Self {
             table,
+            clock: LamportClock::new(),
+            bans: Bans::default(),
+            admission: None,
             suspicions: Suspicions::default(),
             rounds: Rounds::default(),
             pings: Pings::default(),
@@ -182,6 +201,7 @@ impl Members {
     pub(crate) fn fork(&self) -> Self {
         Self {
             table: self.table.fork(),
+            clock: self.clock.clone(),
             intents: self.intents.clone(),
             suspicions: self.suspicions.clone(),
             unknown_names: self.unknown_names.clone(),
@@ -255,6 +275,18 @@ impl Members {
         self.table.insert(record)
     }
 
+    /// Adds a live member at incarnation 1, likewise. Returns `false` if it is known or the table is full.
+    pub(crate) fn insert_alive(&mut self, profile: Profile, cx: &Cx) -> bool {
+        let has_room = self.table.len() < cx.params.max_members as usize;
+        if !has_room || self.named((&profile.name).into()).is_some() {
+            return false;
+        }
+        // Clones share the index of names, so it can be half empty, which shortens their lookups.
+        self.reserve(self.table.len());
+        self.insert(Record::new(Arc::new(profile), 1, State::Alive));
+        true
+    }
+
     /// Applies a transition. Nothing else changes a member's state, incarnation or intent.
     fn transition(&mut self, slot: Slot, next: Transition, cx: &mut Cx) {
         // Any new state ends the member's suspicion.
@@ -321,24 +353,6 @@ impl Members {
         self.rounds = Rounds::default();
         self.suspicions.postpone(by, &cx.params, cx.now);
         self.watch_suspicions(cx);
-    }
-
-    pub(crate) fn set_own_profile(&mut self, profile: Profile, cx: &Cx) {
-        self.table.set_profile(cx.me, Arc::new(profile));
-    }
-
-    /// Changes this node's profile and raises its incarnation.
-    pub(crate) fn announce(&mut self, profile: Profile, cx: &mut Cx) {
-        let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
-        self.set_own_profile(profile, cx);
-        let incarnation = incarnation.saturating_add(1);
-        self.transition(cx.me, Transition::Alive { incarnation }, cx);
-    }
-
-    pub(crate) fn depart(&mut self, cx: &mut Cx) {
-        let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
-        let state = State::Left;
-        self.transition(cx.me, Transition::Gone { state, incarnation }, cx);
     }
 
     /// Forgets the members that have stopped flapping.

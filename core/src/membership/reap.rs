@@ -39,8 +39,8 @@ impl Members {
     }
 
     /// Returns the members to evict before an insertion: none if there is capacity, and `None` if
-    /// all are live. The search sorts them all, so several are evicted to amortise it.
-    pub(crate) fn room(&self, cx: &Cx) -> Option<Vec<Slot>> {
+    /// all are live, which is counted. The search sorts them all, so several are evicted to amortise it.
+    pub(crate) fn room(&self, cx: &mut Cx) -> Option<Vec<Slot>> {
         let most = cx.params.max_members as usize;
         if self.table.len() < most {
             return Some(Vec::new());
@@ -50,6 +50,7 @@ impl Members {
         gone.retain(|&(_, slot)| slot != cx.me);
         gone.sort_unstable();
         gone.truncate((most / FORGOTTEN_AT_ONCE).max(1));
+        cx.counters.dropped_table_full += u64::from(gone.is_empty());
         (!gone.is_empty()).then(|| gone.into_iter().map(|(_, slot)| slot).collect())
     }
 

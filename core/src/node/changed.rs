@@ -2,8 +2,8 @@
 
 use super::Node;
 use crate::action::StreamFailure;
-use crate::event::{Cause, Event, MemberEventKind};
-use crate::member::{Name, Slot, Status};
+use crate::event::{Cause, MemberEventKind};
+use crate::member::{Name, Slot};
 use crate::membership::table::record::State;
 use crate::membership::{Change, Source};
 
@@ -27,7 +27,9 @@ impl Node {
                 ..
             } => {
                 self.cx.counters.burials += 1;
-                self.report_gone(slot, before, cause);
+                if let Some((kind, cause)) = self.members.event_of_gone(slot, before, cause) {
+                    self.report(slot, kind, cause);
+                }
             }
             Change::Claimed { slot, claimant } => self.on_claimed(slot, claimant),
             Change::Intent {
@@ -35,27 +37,17 @@ impl Node {
                 before,
                 cause,
             } => {
-                let after = self.members.get(slot).map(|record| record.status());
-                match (before, after) {
-                    (Status::Failed, Some(Status::Left)) => {
-                        self.report(slot, MemberEventKind::Leave, cause);
-                    }
-                    (Status::Left, Some(Status::Failed)) => {
-                        self.report(slot, MemberEventKind::Failed, Cause::LeaveWithdrawn);
-                    }
-                    _ => {}
+                if let Some((kind, cause)) = self.members.event_of_intent(slot, before, cause) {
+                    self.report(slot, kind, cause);
                 }
             }
-            Change::RefutedHere { accuser } => {
-                self.cx.counters.refutations += 1;
+            Change::RefutedHere { claimed, accuser } => {
+                if claimed == State::Dead {
+                    self.push_pull.on_declared_dead(&mut self.cx);
+                }
                 self.push_pull.on_refutation();
                 self.cx.on_refutation();
-                let own = self.members.get(self.cx.me);
-                let incarnation = own.map_or(0, |own| own.incarnation);
-                self.cx.event(Event::Refuted {
-                    accuser,
-                    incarnation,
-                });
+                self.members.report_refutation(accuser, &mut self.cx);
                 self.detector.adjust_health(1, &mut self.cx);
                 self.repair_handler().plan_catch_up();
             }
@@ -99,70 +91,32 @@ impl Node {
         }
     }
 
-    fn report_gone(&mut self, slot: Slot, before: Status, cause: Cause) {
-        let Some(record) = self.members.get(slot) else {
-            return;
-        };
-        let after = record.status();
-        let state = record.state();
-        if before == after {
-            return;
-        }
-        match after {
-            Status::Failed => self.report(slot, MemberEventKind::Failed, cause),
-            // It failed after a leave intent, so this is a departure.
-            _ if state == State::Dead => {
-                self.report(slot, MemberEventKind::Leave, Cause::Departed);
-            }
-            _ => self.report(slot, MemberEventKind::Leave, cause),
-        }
-    }
-
     /// Handles a claim to a member's name from another address.
     pub(super) fn on_claimed(&mut self, slot: Slot, claimant: core::net::SocketAddr) {
-        self.cx.counters.name_conflicts += 1;
         self.push_pull.on_name_conflict();
-        let Some(record) = self.members.get(slot) else {
-            return;
-        };
-        // A member that was a suspect before this claim has been probed already.
-        let live =
-            record.state().is_live() && self.members.table().age(slot, self.cx.now).is_zero();
-        let holder = record.to_member(self.cx.params.wires);
-        self.cx.event(Event::NameConflict { holder, claimant });
+        self.members.report_claim(slot, claimant, &mut self.cx);
         if slot == self.cx.me {
             let to_gossip = self.query_handler().begin_vote(claimant);
             self.spreader().spread_query(to_gossip);
-        } else if live {
+        } else if self.members.is_holder_untested(slot, &self.cx) {
             self.detector.contest(slot);
         }
     }
 
-    /// Emits a member event.
+    /// Emits a member event. If the member is gone, the parts stop waiting for it.
     pub(super) fn report(&mut self, slot: Slot, kind: MemberEventKind, cause: Cause) {
-        if let Some(record) = self.members.get(slot) {
-            self.cx.outbox.members = self.members.table().len();
-            self.cx.member_event(record, kind, cause);
-            if !matches!(kind, MemberEventKind::Join | MemberEventKind::Update) {
-                self.paths.forget(slot, record.profile.addr);
-                let peer = Some(&record.profile.name);
-                let why = StreamFailure::MemberGone;
-                self.direct.fail_if(peer, |_| true, why, &mut self.cx);
-            }
+        self.members.report(slot, kind, cause, &mut self.cx);
+        if !matches!(kind, MemberEventKind::Join | MemberEventKind::Update)
+            && let Some(record) = self.members.get(slot)
+        {
+            self.paths.forget(slot, record.profile.addr);
+            let peer = Some(&record.profile.name);
+            let why = StreamFailure::MemberGone;
+            self.direct.fail_if(peer, |_| true, why, &mut self.cx);
             if kind == MemberEventKind::Leave {
                 self.on_member_left();
             }
         }
-    }
-
-    /// Evicts departed members if the table is full. Returns `false` if it is still full.
-    pub(super) fn make_room(&mut self) -> bool {
-        let Some(longest_gone) = self.members.room(&self.cx) else {
-            self.cx.counters.dropped_table_full += 1;
-            return false;
-        };
-        self.forget(&longest_gone, &Cause::Evicted);
-        true
     }
 
     /// Removes members from all parts.

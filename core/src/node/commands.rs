@@ -1,6 +1,6 @@
 //! The commands that change what a node holds: its tags, its members, key-value state and encryption keys.
 
-use alloc::borrow::{Cow, ToOwned};
+use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,18 +10,16 @@ use super::Node;
 use crate::action::CommandId;
 use crate::clock::LamportTime;
 use crate::error::CommandError;
-use crate::event::{Cause, Exclusion, MemberEventKind};
+use crate::event::Cause;
 use crate::gossip::Subject;
-use crate::intent::Intent;
 use crate::journal::{Input, KeyMark};
 use crate::keyring::Keyring;
 use crate::keyring::report::KeyOperation;
 use crate::kv::data::{ClusterState, NodeState, StateScope, StateWrites};
-use crate::member::{Name, Profile, release};
-use crate::membership::admission::Waiting;
+use crate::member::Name;
+use crate::membership::admission::{Decision, Waiting};
 use crate::membership::suspicion::accuser::Accuser;
-use crate::membership::table::record::State;
-use crate::tags::{self, Tags};
+use crate::tags::Tags;
 use crate::time::Instant;
 
 impl Node {
@@ -46,25 +44,10 @@ impl Node {
         self.gossip.check_awaited()?;
         self.broadcast.check_awaited()?;
         let me = self.cx.me;
-        let old = &self.own_record().profile;
-        let mut meta =
-            tags::announce_run(tags, old.versions, self.cx.params.wires, self.cx.run_id)?;
-        release::append(&mut meta, self.cx.release);
-        if self.cx.predates_batches {
-            crate::wire::remove_batches(&mut meta);
-        }
-        let changed = old.meta() != meta;
-        let profile = Profile::new(old.name.clone(), old.addr, old.versions, &meta);
-        // A change that moves this node on the ring cannot travel down the tree, which is computed from the ring.
-        let same_place = (old.tree, old.position) == (profile.tree, profile.position);
-        self.cx.tree = profile.tree;
-        self.cx.batches = profile.batches;
-        self.members.announce(profile, &mut self.cx);
-        if changed {
-            self.report(me, MemberEventKind::Update, Cause::Announced);
-        }
+        let keeps_place = self.members.set_tags(tags, &mut self.cx)?;
         let id = self.cx.take_command();
-        if same_place && self.sends_by_tree() && self.alive_count() > 1 {
+        // A change that moves this node on the ring cannot travel down the tree.
+        if keeps_place && self.sends_by_tree() && self.alive_count() > 1 {
             self.spreader().spread_own_tags(id);
         } else {
             self.gossip.broadcast(me, Accuser::member(me), &mut self.cx);
@@ -99,15 +82,8 @@ impl Node {
     /// Broadcasts a leave intent for a member. If that is this node, it refutes the intent.
     fn announce_removal(&mut self, name: &str, prune: bool) -> Result<Name, CommandError> {
         let name = Name::new(name).map_err(CommandError::InvalidName)?;
-        let slot = self.members.table().find((&name).into());
-        let known = slot.and_then(|slot| self.members.get(slot));
-        if let Some(left) = known.filter(|it| prune && it.intent.is_leave()) {
-            // HashiCorp's agent adds one to the time of a leave that it finds in our push/pull, and
-            // would ignore a prune with that time.
-            let _ = self.member_clock.witness(left.intent.ltime().after(1));
-        }
-        let intent = Intent::leave(self.member_clock.tick());
-        match slot {
+        let intent = self.members.forced_leave(&name, prune);
+        match self.members.table().find((&name).into()) {
             Some(slot) => {
                 let by = self.cx.name.clone();
                 self.take_intent(slot, intent, Cause::ForceLeft { by });
@@ -241,7 +217,7 @@ impl Node {
     /// [admitted](Self::admit).
     pub fn enable_admission(&mut self) {
         self.tape.input(None, || Input::AskOfNewcomers);
-        self.admission.get_or_insert_default();
+        self.members.enable_admission();
     }
 
     /// Admits or rejects a node reported as [`Event::Newcomer`](crate::Event::Newcomer). Does
@@ -254,26 +230,14 @@ impl Node {
     pub fn admit(&mut self, member: &str, verdict: Result<(), &str>, now: Instant) {
         let refusal = verdict.err();
         self.begin_input(now, || Input::Admit { member, refusal });
-        let Some(admission) = &mut self.admission else {
-            return;
-        };
-        let Some(Waiting { record, source }) = admission.decide(member, verdict, &mut self.cx)
-        else {
-            return;
-        };
-        let all_decided = !admission.is_waiting();
-        let alive = record.alive();
-        if let Err(reason) = verdict {
-            let why = Exclusion::Refused(reason.to_owned());
-            self.members.report_excluded(&alive, why, &mut self.cx);
-        } else if self.members.table().find(alive.name).is_none()
-            && !self.bans.contains(alive.name)
-            && self.make_room()
-        {
-            let change = self.members.add(&record.profile.name, &alive, &mut self.cx);
-            self.changed(change, source);
+        match self.members.decide(member, verdict, &mut self.cx) {
+            Decision::Unasked => return,
+            Decision::Dropped => {}
+            Decision::Admitted(Waiting { record, source }) => {
+                self.add_member(&record.profile.name, &record.alive(), source);
+            }
         }
-        if all_decided {
+        if !self.members.awaits_decision() {
             self.states.apply_deferred(&self.members, &mut self.cx);
             self.spreader().flush_state();
         }
@@ -299,15 +263,7 @@ impl Node {
     }
 
     fn ban(&mut self, names: &[Name], mut since: BTreeMap<Name, Duration>) {
-        let banned = self.bans.replace(names, &self.members, &self.cx);
-        for record in banned.iter().filter_map(|&slot| self.members.get(slot)) {
-            let mut left = record.clone();
-            left.set_state(State::Left);
-            if left.status() != record.status() {
-                self.cx
-                    .member_event(&left, MemberEventKind::Leave, Cause::Banned);
-            }
-        }
+        let banned = self.members.ban(names, &mut self.cx);
         self.forget(&banned, &Cause::Banned);
         since.remove(&self.cx.name);
         self.states.set_bans(since, &mut self.cx);

@@ -174,8 +174,7 @@ impl Node {
 
     /// Broadcasts this node's join intent.
     pub(super) fn announce_join(&mut self) {
-        let intent = Intent::join(self.member_clock.tick());
-        self.members.set_own_intent(intent, &mut self.cx);
+        let intent = self.members.renew_own_intent(Intent::join, &mut self.cx);
         self.spreader().spread_join(intent);
     }
 
@@ -218,8 +217,7 @@ impl Node {
 
     /// Broadcasts this node's leave intent.
     fn announce_leave(&mut self) {
-        let intent = Intent::leave(self.member_clock.tick());
-        self.members.set_own_intent(intent, &mut self.cx);
+        let intent = self.members.renew_own_intent(Intent::leave, &mut self.cx);
         let own = self.cx.name.clone();
         self.spreader().gossip_intent(own, intent, false);
     }

@@ -59,11 +59,8 @@ impl Node {
         if arrival.newcomer {
             self.members.reserve(plausible_count(sync, &self.cx));
         }
-        if dialled
-            && !sync.join
-            && let Some(admission) = &mut self.admission
-        {
-            admission.unlist_refused();
+        if dialled && !sync.join {
+            self.members.unlist_refused();
         }
         // A large cluster already knows its own members.
         let enters_large_cluster =
@@ -117,7 +114,7 @@ impl Node {
         }
         arrival.merge_events(extension, &mut self.events, &mut self.cx);
         if let Some(extension) = &extension {
-            if dialled && self.admission.as_ref().is_some_and(|it| it.is_waiting()) {
+            if dialled && self.members.awaits_decision() {
                 self.states.defer_sync(extension.from, extension.key_values);
             } else if self.members.named(extension.from).is_some() {
                 self.states
@@ -252,10 +249,7 @@ impl Node {
         if self.members.table().find(accusation.name) == Some(self.cx.me) {
             return self.on_dead(accusation, Source::Local);
         }
-        if let Some(admission) = &mut self.admission {
-            admission.on_dead(accusation);
-        }
-        let change = self.members.on_reported_dead(accusation, &mut self.cx);
+        let change = self.members.on_listed_dead(accusation, &mut self.cx);
         // In a large cluster the member gets a notice, and no other node has to suspect it.
         self.changed(change, Source::Cluster);
     }

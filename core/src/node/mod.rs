@@ -31,9 +31,7 @@ mod tick;
 mod updates;
 mod view;
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::time::Duration;
 
 use serf_derive::Saved;
@@ -41,7 +39,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::batch::Batcher;
 use crate::broadcast::Broadcast;
-use crate::clock::LamportClock;
 use crate::config::{Identity, Params};
 use crate::context::Cx;
 use crate::context::timers::Timer;
@@ -57,8 +54,6 @@ use crate::leave::Leave;
 use crate::legacy::Legacy;
 use crate::member::{Profile, release};
 use crate::membership::Members;
-use crate::membership::admission::Admission;
-use crate::membership::bans::Bans;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::Table;
 use crate::membership::table::record::{Record, State};
@@ -91,9 +86,6 @@ pub struct Node {
     #[saved(skip)]
     tape: Tape,
     states: States,
-    /// `None` if there is no admission rule.
-    admission: Option<Box<Admission>>,
-    bans: Bans,
     paths: Paths,
     cx: Cx,
     detector: Detector,
@@ -101,8 +93,6 @@ pub struct Node {
     transport: Transport,
     gossip: Gossip,
     coordinates: Coordinates,
-    /// The Lamport clock of joins and leaves.
-    member_clock: LamportClock,
     events: Events,
     queries: Queries,
     repair: Repair,
@@ -239,7 +229,6 @@ impl Node {
             transport: Transport::new(label, Rng::new(seed, Purpose::Nonce)),
             gossip: Gossip::new(gossip, seed),
             coordinates: Coordinates::new(&cx.params, seed),
-            member_clock: LamportClock::new(),
             events: Events::new(&cx.params),
             queries: Queries::new(&cx.params, seed),
             repair: Repair::default(),
@@ -248,8 +237,6 @@ impl Node {
             push_pull: PushPull::new(&cx.params, seed, redial),
             direct,
             batcher: Batcher::default(),
-            admission: None,
-            bans: Bans::default(),
             paths: Paths::default(),
             leave: None,
             states: States::default(),
@@ -276,7 +263,8 @@ impl Node {
     fn set_run_id(&mut self, id: u32) {
         self.tape.input(None, || Input::WithRunId(id));
         self.cx.run_id = Some(id);
-        self.edit_metadata(|meta| append_run_id(meta, id));
+        self.members
+            .edit_metadata(|meta| append_run_id(meta, id), &mut self.cx);
     }
 
     /// Advertises the version of this crate, which peers read with [`Member::release`](crate::Member::release).
@@ -290,20 +278,8 @@ impl Node {
     fn set_release(&mut self, number: release::Release) {
         self.tape.input(None, || Input::WithRelease(number));
         self.cx.release = Some(number);
-        self.edit_metadata(|meta| release::append(meta, Some(number)));
-    }
-
-    /// Changes the metadata of a node that has not announced itself yet.
-    fn edit_metadata(&mut self, edit: impl FnOnce(&mut Vec<u8>)) {
-        let own = &self.own_record().profile;
-        let mut meta = own.meta().to_vec();
-        edit(&mut meta);
-        let profile = Profile::new(own.name.clone(), own.addr, own.versions, &meta);
-        self.members.set_own_profile(profile, &self.cx);
-        // Replaces the node's own join event, which has the old metadata.
-        if self.cx.outbox.pop().is_some() {
-            self.report(self.cx.me, MemberEventKind::Join, Cause::Announced);
-        }
+        self.members
+            .edit_metadata(|meta| release::append(meta, Some(number)), &mut self.cx);
     }
 
     /// Records an input in the journal, and advances the clock to its time.
@@ -329,7 +305,6 @@ impl Node {
         Dialler {
             push_pull: &mut self.push_pull,
             members: &self.members,
-            admission: self.admission.as_deref(),
             batcher: &self.batcher,
             events: &mut self.events,
             streams: &mut self.transport.streams,
@@ -340,7 +315,7 @@ impl Node {
     /// Lends the three Lamport clocks.
     fn clocks(&mut self) -> LamportClocks<'_> {
         LamportClocks {
-            member_clock: &mut self.member_clock,
+            member_clock: &mut self.members.clock,
             events: &mut self.events,
             queries: &mut self.queries,
             cx: &mut self.cx,
@@ -352,9 +327,7 @@ impl Node {
     fn repair_handler(&mut self) -> RepairHandler<'_> {
         RepairHandler {
             repair: &mut self.repair,
-            members: &self.members,
-            admission: self.admission.as_deref_mut(),
-            member_clock: &mut self.member_clock,
+            members: &mut self.members,
             query_clock: &mut self.queries.clock,
             events: &mut self.events,
             states: &mut self.states,
@@ -377,7 +350,6 @@ impl Node {
             events: &mut self.events,
             states: &mut self.states,
             members: &self.members,
-            bans: &self.bans,
             envelope: &self.transport.envelope,
             rng: &mut self.queries.rng,
             cx: &mut self.cx,

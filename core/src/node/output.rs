@@ -301,7 +301,7 @@ impl Node {
                 unknown,
                 known_events,
             } => {
-                refusal = self.admission.as_ref().and_then(|it| it.refusal(unknown));
+                refusal = self.members.refusal(unknown);
                 match &refusal {
                     Some(reason) => StreamMessage::Refusal(reason),
                     None => {

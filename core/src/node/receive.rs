@@ -51,7 +51,7 @@ impl Node {
     /// Decrypts a datagram whose label has been removed, and dispatches its messages.
     #[inline(always)]
     fn receive(&mut self, from: SocketAddr, bytes: &[u8]) {
-        if self.bans.blocks_datagram(from, &self.members, &mut self.cx) {
+        if self.members.blocks_datagram(from, &mut self.cx) {
             return;
         }
         match self.keyring() {
@@ -262,19 +262,19 @@ impl Node {
         }
     }
 
-    /// Handles a query, unless its sender is banned. Returns it if it is to be passed on.
+    /// Handles a query. Returns it if it is to be passed on.
     pub(super) fn on_query(&mut self, query: &Query<'_>) -> Option<QueuedQuery> {
-        if self.bans.contains(query.source_name) {
-            self.cx.counters.refused_members += 1;
-            return None;
-        }
         let has_joined = self.events.buffer.has_joined();
         self.query_handler().on_query(query, has_joined)
     }
 
     #[inline]
     fn on_ping(&mut self, from: SocketAddr, wire: Wire, ping: &Ping<'_>) {
-        if self.bans.blocks_name(ping.source_name, from, &mut self.cx) {
+        if self
+            .members
+            .bans
+            .blocks_name(ping.source_name, from, &mut self.cx)
+        {
             return;
         }
         let notify = self.members.name_if_departed(ping.source_name, &self.cx);
@@ -308,7 +308,7 @@ impl Node {
             self.dialler().on_probed(ping, from, wire);
         }
         if let Some(theirs) = digest {
-            let checksum = self.repair_handler().members_checksum();
+            let checksum = self.members.checksum();
             let own = (checksum, &self.events.buffer);
             let Self {
                 cx,

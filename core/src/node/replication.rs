@@ -133,10 +133,7 @@ impl Node {
             Some(Payload::Response(response)) => self.query_handler().on_response(&response),
             Some(Payload::State(delta)) => self.spreader().on_state(&delta, false),
             Some(Payload::ClusterKeys { from, changes }) => {
-                if self.admission.is_none() || members.named(from).is_some() {
-                    self.states.apply_cluster(changes, Some(from), members, cx);
-                    self.spreader().flush_state();
-                }
+                self.spreader().on_cluster_keys(changes, Some(from));
             }
             Some(Payload::Batch(batch)) => self.on_batch(&batch, source),
             Some(Payload::Tags(alive)) => self.on_tags(&alive),
@@ -217,11 +214,7 @@ impl Node {
                 }
             }
             Topic::GossipedEvents => self.events.apply_gossiped(delta, &mut self.cx),
-            Topic::ClusterKeys => {
-                self.states
-                    .apply_cluster(delta, None, &self.members, &mut self.cx);
-                self.spreader().flush_state();
-            }
+            Topic::ClusterKeys => self.spreader().on_cluster_keys(delta, None),
         }
     }
 }

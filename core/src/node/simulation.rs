@@ -1,7 +1,6 @@
 //! What simulations and tests need: building a converged cluster, standing for other releases, and verifying the
 //! node's internal invariants.
 
-use alloc::sync::Arc;
 use core::hint;
 
 use super::Node;
@@ -10,7 +9,7 @@ use crate::context::timers::Timer;
 use crate::error::CommandError;
 use crate::member::Profile;
 use crate::membership::table::pool::ProfilePool;
-use crate::membership::table::record::{Record, State};
+use crate::membership::table::record::State;
 use crate::tags;
 use crate::time::Instant;
 use crate::wire::{Wire, Wires, remove_batches};
@@ -29,7 +28,7 @@ impl Node {
     pub fn without_batches(mut self) -> Self {
         self.cx.predates_batches = true;
         self.cx.batches = false;
-        self.edit_metadata(remove_batches);
+        self.members.edit_metadata(remove_batches, &mut self.cx);
         self
     }
 
@@ -76,13 +75,8 @@ impl Node {
             return Err(CommandError::UnspecifiedAddress { addr: *addr });
         }
         let meta = tags::announce_run(&member.tags, member.versions, wires, run_id)?;
-        let room = self.members.table().len() < self.cx.params.max_members as usize;
-        if room && self.members.table().find(name.into()).is_none() {
-            let profile = Profile::new(name.clone(), *addr, member.versions, &meta);
-            let record = Record::new(Arc::new(profile), 1, State::Alive);
-            // Clones share this index, so it can be half empty, which shortens their lookups.
-            self.members.reserve(self.members.table().len());
-            self.members.insert(record);
+        let profile = Profile::new(name.clone(), *addr, member.versions, &meta);
+        if self.members.insert_alive(profile, &self.cx) {
             self.events.buffer.follow(self.events.clock.time());
         }
         Ok(())
@@ -113,7 +107,6 @@ impl Node {
         fork.cx.me = me;
         fork.cx.run_id = crate::wire::run_id(profile.meta());
         fork.members = self.members.fork();
-        fork.member_clock = self.member_clock.clone();
         fork.events = self.events.fork();
         fork.queries.clock = self.queries.clock.clone();
         fork.queries.buffer = self.queries.buffer.clone();

@@ -1,7 +1,6 @@
 //! Input from streams: passes each message to the part that handles it, and the end of a stream to the part that
 //! opened it.
 
-use alloc::boxed::Box;
 use core::net::SocketAddr;
 
 use super::Node;
@@ -123,11 +122,7 @@ impl Node {
         let reply = |content, cx: &mut Cx| cx.push(Output::Write(to, content));
         let ended = match (&role, message) {
             (_, Err(fault)) => Err(fault),
-            (_, Ok(message))
-                if self
-                    .bans
-                    .blocks_stream(&message, peer, wire, &self.members, &self.cx) =>
-            {
+            (_, Ok(message)) if self.members.blocks_stream(&message, peer, wire, &self.cx) => {
                 Err(StreamFailure::NotAdmitted)
             }
             (Role::Inbound, Ok(StreamMessage::Ping(ping))) if ping.target == self.cx.name => {
@@ -170,12 +165,7 @@ impl Node {
             (Role::Inbound, Ok(StreamMessage::Sync(sync))) => {
                 self.merge(&sync, peer, wire, false).map(|()| {
                     self.cx.counters.syncs_answered += 1;
-                    let unknown = match &self.admission {
-                        Some(admission) => {
-                            admission.unknown_names(&sync, peer, wire, &self.members, &self.cx)
-                        }
-                        None => Box::default(),
-                    };
+                    let unknown = self.members.unknown_joiners(&sync, peer, wire, &self.cx);
                     let join = sync.join;
                     let brief = is_brief(&sync, wire, &self.cx);
                     reply(

@@ -12,10 +12,10 @@ use crate::batch::codec::Update;
 use crate::batch::read::{Reading, refutes};
 use crate::event::Cause;
 use crate::intent::{Intent, QueuedIntent};
-use crate::member::{Slot, Status};
+use crate::member::{Name, Slot};
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::suspicion::verdicts::Verdict;
-use crate::membership::table::record::{Record, State};
+use crate::membership::table::record::State;
 use crate::membership::{Change, IntentOutcome, Novelty, Source};
 use crate::wire::message::{Accusation, Alive, Batch, Message, RawName};
 
@@ -40,16 +40,16 @@ impl Node {
 
     #[inline(never)]
     fn on_newcomer(&mut self, alive: &Alive<'_>, source: Source) {
-        let Some(name) = self.members.admissible(alive, &mut self.cx) else {
-            return;
-        };
-        if self.bans.blocks_name(alive.name, alive.addr, &mut self.cx) {
-            return;
+        if let Some(name) = self.members.screen(alive, source, &mut self.cx) {
+            self.add_member(&name, alive, source);
         }
-        if let Some(admission) = &mut self.admission {
-            admission.ask(&name, alive, source, &mut self.cx);
-        } else if self.make_room() {
-            let change = self.members.add(&name, alive, &mut self.cx);
+    }
+
+    /// Adds a newcomer. If the table is full, departed members make room for it, or else it is dropped.
+    pub(super) fn add_member(&mut self, name: &Name, alive: &Alive<'_>, source: Source) {
+        if let Some(longest_gone) = self.members.room(&mut self.cx) {
+            self.forget(&longest_gone, &Cause::Evicted);
+            let change = self.members.add(name, alive, &mut self.cx);
             self.changed(change, source);
         }
     }
@@ -80,13 +80,7 @@ impl Node {
     }
 
     pub(super) fn on_dead(&mut self, dead: &Accusation<'_>, source: Source) {
-        if let Some(admission) = &mut self.admission {
-            admission.on_dead(dead);
-        }
         let change = self.members.on_dead(dead, &mut self.cx);
-        if matches!(change, Change::RefutedHere { .. }) {
-            self.push_pull.on_declared_dead(&mut self.cx);
-        }
         self.changed(change, source);
     }
 
@@ -105,22 +99,18 @@ impl Node {
         prune: bool,
         source: Source,
     ) {
-        if !self.member_clock.witness(intent.ltime()) {
-            self.cx.counters.dropped_implausible += 1;
+        if !self.members.witness(intent, &mut self.cx) {
             return;
         }
-        let changed = match slot {
+        let to_rebroadcast = match slot {
             None => self.members.keep_intent(name, intent, &self.cx),
             Some(slot) => {
-                let changed = self.take_intent(slot, intent, Cause::Departed);
-                // The sender of a prune may have missed the leave, so its time can be the earlier one.
-                let prunes = prune && slot != self.cx.me;
-                let is_new = |it: &&Record| changed || prunes && it.status() == Status::Left;
-                let record = self.members.get(slot).filter(is_new);
-                record.map(|record| record.profile.name.clone())
+                let is_new = self.take_intent(slot, intent, Cause::Departed);
+                self.members
+                    .name_to_rebroadcast(slot, is_new, prune, &self.cx)
             }
         };
-        let Some(name) = changed else { return };
+        let Some(name) = to_rebroadcast else { return };
         let queued = QueuedIntent {
             name: name.clone(),
             intent,
@@ -134,10 +124,8 @@ impl Node {
 
     /// Applies an intent from a push/pull. It is not rebroadcast, because other nodes get it the same way.
     pub(super) fn on_exchanged_intent(&mut self, slot: Slot, intent: Intent) {
-        if self.member_clock.witness(intent.ltime()) {
+        if self.members.witness(intent, &mut self.cx) {
             self.take_intent(slot, intent, Cause::Departed);
-        } else {
-            self.cx.counters.dropped_implausible += 1;
         }
     }
 
@@ -155,7 +143,6 @@ impl Node {
                 false
             }
             IntentOutcome::Wrong => {
-                self.cx.counters.refutations += 1;
                 self.push_pull.on_refutation();
                 self.announce_join();
                 false

@@ -244,7 +244,7 @@ impl Node {
     /// Returns the Lamport time of the next join or leave.
     #[must_use]
     pub fn member_time(&self) -> LamportTime {
-        self.member_clock.time()
+        self.members.clock.time()
     }
 
     /// Returns the Lamport time of the next user event.

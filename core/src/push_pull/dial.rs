@@ -13,7 +13,6 @@ use crate::error::CommandError;
 use crate::events::Events;
 use crate::member::{Name, Status};
 use crate::membership::Members;
-use crate::membership::admission::Admission;
 use crate::transport::streams::{Purpose, Role, Streams};
 use crate::wire::Wire;
 use crate::wire::message::Ping;
@@ -22,7 +21,6 @@ use crate::wire::message::Ping;
 pub(crate) struct Dialler<'a> {
     pub(crate) push_pull: &'a mut PushPull,
     pub(crate) members: &'a Members,
-    pub(crate) admission: Option<&'a Admission>,
     pub(crate) batcher: &'a Batcher,
     pub(crate) events: &'a mut Events,
     pub(crate) streams: &'a mut Streams,
@@ -84,7 +82,7 @@ impl Dialler<'_> {
     pub(crate) fn on_probed(&mut self, ping: &Ping<'_>, from: SocketAddr, wire: Wire) {
         let name = ping.source_name;
         if self.members.table().find(name).is_none() {
-            if !self.admission.is_some_and(|it| it.refuses(name)) {
+            if !self.members.is_refused(name) {
                 self.push_pull.redial.on_unknown_prober(ping, from, wire);
             }
         } else if !self.events.buffer.has_joined() {

@@ -183,13 +183,17 @@ impl QueryHandler<'_> {
         }
     }
 
-    /// Handles a peer's query. Returns the message to broadcast.
+    /// Handles a peer's query, unless that peer is banned. Returns the message to broadcast.
     #[must_use]
     pub(crate) fn on_query(
         &mut self,
         query: &message::Query<'_>,
         has_joined: bool,
     ) -> Option<QueuedQuery> {
+        if self.members.bans.contains(query.source_name) {
+            self.cx.counters.refused_members += 1;
+            return None;
+        }
         if KeyOperation::is_asked_by(query.name)
             && !(self.may_operate_on_keys(has_joined) && self.members.is_live_at(query.source))
         {

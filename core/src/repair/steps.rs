@@ -14,7 +14,6 @@ use crate::context::{Cx, GAP_TIMEOUT_PROBES};
 use crate::events::Events;
 use crate::kv::States;
 use crate::membership::Members;
-use crate::membership::admission::Admission;
 use crate::membership::table::record::{Record, State};
 use crate::probe::Detector;
 use crate::reconcile::{Request, summarize};
@@ -25,9 +24,7 @@ use crate::wire::native::Items;
 /// Repair, with the data that it compares and the parts that it uses while it handles one input.
 pub(crate) struct RepairHandler<'a> {
     pub(crate) repair: &'a mut Repair,
-    pub(crate) members: &'a Members,
-    pub(crate) admission: Option<&'a mut Admission>,
-    pub(crate) member_clock: &'a mut LamportClock,
+    pub(crate) members: &'a mut Members,
     pub(crate) query_clock: &'a mut LamportClock,
     pub(crate) events: &'a mut Events,
     pub(crate) states: &'a mut States,
@@ -219,7 +216,7 @@ impl RepairHandler<'_> {
             return self.repair.on_equal_summary(topic, addr);
         };
         request.since = match topic {
-            Topic::Members => self.member_clock.time().get(),
+            Topic::Members => self.members.clock.time().get(),
             Topic::Events => self.events.log.floor().get(),
             Topic::GossipedEvents => self.events.gossiped.floor().get(),
             Topic::State | Topic::ClusterKeys => 0,
@@ -238,11 +235,8 @@ impl RepairHandler<'_> {
             duplicates: duplicates_before,
         } = *fetched;
         let is_progress = self.checksums().topics[topic as usize] != checksum;
-        if topic == Topic::Members
-            && !is_progress
-            && let Some(admission) = &mut self.admission
-        {
-            admission.unlist_refused();
+        if topic == Topic::Members && !is_progress {
+            self.members.unlist_refused();
         }
         let duplicates = self.cx.counters.duplicate_events - duplicates_before;
         let applied = Applied {

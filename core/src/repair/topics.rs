@@ -14,22 +14,6 @@ use crate::wire::native::Items;
 const CHECKSUM_MASK: u32 = (1 << 28) - 1;
 
 impl RepairHandler<'_> {
-    /// Returns a hash of the live members and the member clock.
-    #[inline(always)]
-    pub(crate) fn members_checksum(&self) -> u64 {
-        let refused = self.admission.as_ref().map_or(0, |it| it.live_digest());
-        let live = self.members.table().live_digest().wrapping_add(refused);
-        live.wrapping_add(self.member_clock.time().get())
-    }
-
-    /// Returns a hash of the live members' metadata. The digests of earlier releases do not cover it.
-    #[inline(always)]
-    fn meta_checksum(&self) -> u64 {
-        let refused = self.admission.iter().flat_map(|it| it.refused_records());
-        let listed = self.members.table().meta_digest();
-        refused.fold(listed, |sum, it| sum.wrapping_add(it.meta_share()))
-    }
-
     #[inline(always)]
     pub(crate) fn checksums(&mut self) -> Checksums {
         // Every probe comes here, and most clusters have no state.
@@ -39,7 +23,9 @@ impl RepairHandler<'_> {
             0
         };
         let sums = [
-            self.members_checksum().wrapping_add(self.meta_checksum()),
+            self.members
+                .checksum()
+                .wrapping_add(self.members.meta_checksum()),
             self.events.log.checksum(),
             states.into(),
             self.events.gossiped.checksum(),
@@ -59,10 +45,7 @@ impl RepairHandler<'_> {
 
     pub(super) fn entries(&self, topic: Topic) -> Vec<Entry> {
         match topic {
-            Topic::Members => {
-                let refused = self.admission.iter().flat_map(|it| it.refused_records());
-                self.members.entries(refused, self.member_clock.time())
-            }
+            Topic::Members => self.members.entries(),
             Topic::Events => self.events.log.entries(),
             Topic::State => self.states.entries(self.members),
             Topic::GossipedEvents => self.events.gossiped.entries(),
@@ -76,13 +59,12 @@ impl RepairHandler<'_> {
             cx,
             members,
             events,
-            member_clock,
             ..
         } = self;
         let request = || Request::decode(body);
         let mut out = Delta::new(budget);
         match topic {
-            Topic::Members => members.delta(&request()?, member_clock.time(), &mut out),
+            Topic::Members => members.delta(&request()?, &mut out),
             Topic::Events => {
                 events
                     .log
@@ -100,7 +82,7 @@ impl RepairHandler<'_> {
         let entries = Items::new(delta).flatten().filter_map(|item| match item {
             MemberItem::Member(entry) => Some(entry),
             MemberItem::Clock(time) => {
-                let _ = self.member_clock.witness(time.before(1));
+                let _ = self.members.clock.witness(time.before(1));
                 None
             }
         });

@@ -11,7 +11,7 @@ use crate::kv::StateUpdate;
 use crate::kv::data::{StateScope, StateWrites};
 use crate::legacy::Gateway;
 use crate::limits::user_event_fits;
-use crate::wire::message::{self, Message, Payload, Sender, SerfMessage, StateDelta};
+use crate::wire::message::{self, Message, Payload, RawName, Sender, SerfMessage, StateDelta};
 
 impl Spreader<'_> {
     /// Delivers an event of this node's application, and broadcasts it.
@@ -35,7 +35,7 @@ impl Spreader<'_> {
                 self.send_to_all(&Payload::Event(chained, sender));
                 self.deliver_events();
             } else {
-                self.events.deliver_events(self.bans, self.cx);
+                self.events.deliver_events(&self.members.bans, self.cx);
             }
         }
     }
@@ -61,7 +61,7 @@ impl Spreader<'_> {
 
     /// Delivers the events that the log has released.
     pub(crate) fn deliver_events(&mut self) {
-        for event in self.events.deliver_events(self.bans, self.cx) {
+        for event in self.events.deliver_events(&self.members.bans, self.cx) {
             self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event.message())));
         }
     }
@@ -127,6 +127,15 @@ impl Spreader<'_> {
                 update,
                 update.slot == self.cx.me || from_legacy && legacy_owner,
             );
+        }
+    }
+
+    /// Applies writes to the cluster's keys, unless their sender still needs admission.
+    pub(crate) fn on_cluster_keys(&mut self, changes: &[u8], from: Option<RawName<'_>>) {
+        if from.is_none_or(|from| self.members.is_admitted(from)) {
+            self.states
+                .apply_cluster(changes, from, self.members, self.cx);
+            self.flush_state();
         }
     }
 

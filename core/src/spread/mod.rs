@@ -18,7 +18,6 @@ use crate::gossip::Gossip;
 use crate::kv::States;
 use crate::legacy::Legacy;
 use crate::membership::Members;
-use crate::membership::bans::Bans;
 use crate::rng::Rng;
 use crate::transport::envelope::Envelope;
 use crate::wire::message::{Message, Payload};
@@ -32,7 +31,6 @@ pub(crate) struct Spreader<'a> {
     pub(crate) events: &'a mut Events,
     pub(crate) states: &'a mut States,
     pub(crate) members: &'a Members,
-    pub(crate) bans: &'a Bans,
     pub(crate) envelope: &'a Envelope,
     /// Draws the origin of this node's events.
     pub(crate) rng: &'a mut Rng,
