@@ -1,4 +1,4 @@
-//! Reads a report or a batch, and has the verdicts in it verified. The node applies each update.
+//! Reads a report or a batch, applies its accusations, and has the verdicts in it verified.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -8,14 +8,15 @@ use super::{Batcher, Changes};
 use crate::context::Cx;
 use crate::context::dest::Dest;
 use crate::context::outbox::Output;
+use crate::intent::Intent;
 use crate::member::{Name, Slot};
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::suspicion::verdicts::Verdict;
 use crate::membership::table::Table;
 use crate::membership::table::record::{Record, State};
-use crate::membership::{Members, Source};
+use crate::membership::{Change, Members, Source};
 use crate::wire::Wire;
-use crate::wire::message::{Batch, RawName};
+use crate::wire::message::{Accusation, Alive, Batch, RawName};
 
 /// The usual size of a suspicion in an outage, in bytes.
 const USUAL_UPDATE: usize = 5;
@@ -23,9 +24,9 @@ const USUAL_UPDATE: usize = 5;
 /// A report or a batch that is being read.
 #[derive(Debug)]
 pub(crate) struct Reading<'a> {
-    pub(crate) sender: Name,
+    sender: Name,
     /// The sender, as an accuser.
-    pub(crate) accuser: Accuser,
+    accuser: Accuser,
     pub(crate) source: Source,
     unread: &'a [u8],
     cursor: Cursor,
@@ -35,6 +36,18 @@ pub(crate) struct Reading<'a> {
     incarnation: u32,
     /// The verdicts so far. One round of pings verifies them all.
     verdicts: Vec<Verdict>,
+}
+
+/// What the node has to do for one update.
+#[derive(Debug)]
+#[must_use]
+pub(crate) enum Step<'a> {
+    /// Apply an announcement. A newcomer may need room, which concerns all parts.
+    Announcement(Alive<'a>),
+    /// Apply an intent, and pass it on.
+    Intent(Intent),
+    /// Pass on a change that has been applied.
+    Changed(Change),
 }
 
 impl<'a> Reading<'a> {
@@ -92,22 +105,90 @@ impl<'a> Reading<'a> {
         }
     }
 
-    /// Returns `true` for the report of a member of the other side, while this side still refutes. As a root, that
-    /// member would carry these batches to a part of its own side, and repair would have to even that out.
-    pub(crate) fn is_early_return(
-        &self,
-        slot: Slot,
-        batcher: &Batcher,
-        members: &Members,
-        cx: &Cx,
-    ) -> bool {
+    /// Applies an update about the member called `name`, which is in `slot` if it is known.
+    #[inline]
+    pub(crate) fn apply<'u>(
+        &mut self,
+        update: Update<'u>,
+        (name, slot): (RawName<'u>, Option<Slot>),
+        batcher: &mut Batcher,
+        members: &mut Members,
+        cx: &mut Cx,
+    ) -> Step<'u> {
+        let source = self.source;
+        let accusation = |incarnation, from| Accusation {
+            incarnation,
+            name,
+            from,
+        };
+        let peer = slot.filter(|slot| *slot != cx.me);
+        Step::Changed(match (update, peer) {
+            (Update::Alive(_), Some(peer)) if self.is_early_return(peer, batcher, members, cx) => {
+                Change::None
+            }
+            (Update::Alive(alive), _) => return Step::Announcement(Alive { name, ..alive }),
+            (Update::Intent(intent), _) => return Step::Intent(intent),
+            (Update::Left(incarnation), _) => members.on_dead(&accusation(incarnation, name), cx),
+            (Update::Refutation(incarnation, profile), _) => {
+                let is_refuted = |it: &Record| refutes(it, incarnation, profile);
+                match slot.filter(|&slot| members.get(slot).is_some_and(is_refuted)) {
+                    Some(slot) => members.on_refutation(slot, incarnation, cx),
+                    None => Change::None,
+                }
+            }
+            (Update::SuspectOfRoot(incarnation), Some(peer)) if source == Source::Cluster => {
+                members.on_batched_suspect(peer, incarnation, self.accuser, cx)
+            }
+            (Update::SuspectOfRoot(incarnation), _) => {
+                members.on_suspect(&accusation(incarnation, (&self.sender).into()), cx)
+            }
+            (Update::Suspect(incarnation, by), _) => {
+                let mut accuser = name.as_bytes().to_vec();
+                by.apply_to(&mut accuser);
+                let accuser = RawName::new(&accuser);
+                match peer {
+                    Some(peer) if source == Source::Cluster => {
+                        let by = members.accuser(accuser, cx);
+                        members.on_batched_suspect(peer, incarnation, by, cx)
+                    }
+                    // A root starts a timer for each suspicion that it publishes, because the prober may send no
+                    // verdict: it may stop, or run version 0.1.3.
+                    _ => members.on_suspect(&accusation(incarnation, accuser), cx),
+                }
+            }
+            (Update::Dead(incarnation, _), Some(slot))
+                if members.is_current(Verdict { slot, incarnation }) =>
+            {
+                self.on_verdict(Verdict { slot, incarnation }, batcher, members, cx);
+                Change::None
+            }
+            // The member is not a current suspect here, so treat the update like a gossiped dead message.
+            (Update::Dead(incarnation, _), _) => {
+                members.on_dead(&accusation(incarnation, (&self.sender).into()), cx)
+            }
+            (Update::Notice(incarnation), None) if slot == Some(cx.me) => {
+                members.on_suspect(&accusation(incarnation, name), cx)
+            }
+            (Update::Notice(incarnation), _) => {
+                if source == Source::Report {
+                    batcher.notify(name, incarnation, source, members, cx);
+                }
+                Change::None
+            }
+        })
+    }
+
+    /// Returns `true` if an announcement must be ignored for now: it is reported, its member is dead here, and this
+    /// side of a healed partition still refutes. That member could become the root, and would then pass this side's
+    /// batches to only a part of the other side, which repair would have to even out.
+    fn is_early_return(&self, slot: Slot, batcher: &Batcher, members: &Members, cx: &Cx) -> bool {
         self.source == Source::Report
             && batcher.awaits_refutations(cx)
             && members.get(slot).map(Record::state) == Some(State::Dead)
     }
 
     /// Keeps a verdict for the end, and publishes it if it was reported.
-    pub(crate) fn on_verdict(
+    fn on_verdict(
         &mut self,
         verdict: Verdict,
         batcher: &mut Batcher,
@@ -154,7 +235,7 @@ impl<'a> Reading<'a> {
 }
 
 /// Returns `true` if a refutation is newer than `record`, and has the fingerprint of its profile.
-pub(crate) fn refutes(record: &Record, incarnation: u32, profile: [u8; 2]) -> bool {
+fn refutes(record: &Record, incarnation: u32, profile: [u8; 2]) -> bool {
     record.incarnation < incarnation && fingerprint(&record.profile, incarnation) == profile
 }
 

@@ -148,6 +148,18 @@ impl Cx {
         }
     }
 
+    /// Ends a drain. Returns the next deadline, if there is one.
+    #[inline(always)]
+    pub(crate) fn rest(&mut self) -> Option<Instant> {
+        self.outbox.rest();
+        if self.phase == Phase::Stopped {
+            return None;
+        }
+        // Inputs fire no timers, so an overdue timer waits for the next tick.
+        let deadline = self.timers.first().max(self.now + Duration::from_nanos(1));
+        (deadline != Instant::FAR_FUTURE).then_some(deadline)
+    }
+
     pub(crate) fn ping(&mut self, seq: u32, target: &Name, to: Dest) {
         self.delays.pings.insert(seq, target, to.addr, self.now);
         self.push(Output::Ping {

@@ -8,6 +8,7 @@
 //! are per peer.
 //!
 //! - `outgoing`: a message in flight, and its stages
+//! - `streams`: opening and closing its streams
 //! - `shortcut`: a kept stream instead of the link, for a busy peer
 //! - `receive`: delivery, and the filter for duplicates
 //! - `refusal`: ending a call whose answer cannot come
@@ -16,10 +17,10 @@ mod outgoing;
 mod receive;
 mod refusal;
 mod shortcut;
+mod streams;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::mem;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
@@ -29,9 +30,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use self::outgoing::{Outgoing, Released, Stage};
 use crate::action::{CommandId, Outcome, StreamFailure};
 use crate::broadcast::{Broadcast, fits_queue};
-use crate::context::Cx;
 use crate::context::peer::Peer;
 use crate::context::timers::Timer;
+use crate::context::{Cx, Phase};
 use crate::error::{CommandError, SizeError};
 use crate::event::MessageIntake;
 use crate::limits::{MAX_COMMANDS, MAX_MESSAGE};
@@ -41,20 +42,14 @@ use crate::paths::Paths;
 use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::transport::Transport;
-use crate::transport::streams::Role;
-use crate::wire::message::{self, DirectKind, Payload, StreamMessage};
+use crate::transport::frame::FRAME_OVERHEAD;
+use crate::wire::message::{self, DirectKind, Payload};
 
 /// The maximum size of a message on a link.
 const LINK_MESSAGE: usize = 16 << 10;
 
 /// Streams per message. Only a reset is retried, which is how a peer sheds excess connections.
 const MAX_ATTEMPTS: u32 = 4;
-
-/// Concurrent streams to one peer: well below its default `max_inbound_streams`.
-const STREAMS_PER_PEER: usize = 16;
-
-/// An upper bound on what a stream's frame adds to the payload.
-pub(crate) const FRAME_OVERHEAD: usize = 1024;
 
 /// The bytes in flight to a peer, in messages of the largest size.
 const LARGEST_IN_FLIGHT: usize = 4;
@@ -104,6 +99,10 @@ impl Direct {
         links: &mut Broadcast,
         cx: &mut Cx,
     ) -> Result<CommandId, CommandError> {
+        // A leaving node still completes the requests that it has accepted.
+        if !(kind.is_reply() && cx.phase == Phase::Leaving) {
+            cx.check_running()?;
+        }
         let Some(record) = members.named(member.into()) else {
             let name = member.into();
             return Err(CommandError::UnknownMember { name });
@@ -176,16 +175,12 @@ impl Direct {
             let result = self.receive(&message, kind, members, cx);
             self.on_result(id, result, cx);
         }
+        self.open_streams(transport, cx);
         Ok(command)
     }
 
     /// Sends the messages whose streams have not connected in time, or whose shortcuts have failed, over their links.
-    pub(crate) fn fall_back_to_links(
-        &mut self,
-        members: &Members,
-        links: &mut Broadcast,
-        cx: &mut Cx,
-    ) {
+    fn fall_back_to_links(&mut self, members: &Members, links: &mut Broadcast, cx: &mut Cx) {
         let own = cx.name.clone();
         for (&id, outgoing) in &mut self.in_flight {
             if cx.now < outgoing.link_due {
@@ -207,44 +202,6 @@ impl Direct {
                 links.send(&peer, &Payload::Direct(message, kind), cx);
             }
         }
-    }
-
-    /// Returns what a message's stream carries, now that it has connected.
-    pub(crate) fn on_connected<'a>(
-        &'a mut self,
-        id: u64,
-        own: &'a Name,
-        now: Instant,
-    ) -> Option<StreamMessage<'a>> {
-        let outgoing = self.in_flight.get_mut(&id)?;
-        // A receipt has released the stream while it connected.
-        outgoing.stream()?;
-        if !outgoing.is_on_shortcut() {
-            outgoing.link_due = Instant::FAR_FUTURE;
-        }
-        let message = message::Direct::new(id, &outgoing.to, own, &outgoing.payload);
-        Some(match outgoing.kind_at(now) {
-            DirectKind::Message => StreamMessage::Direct(message),
-            kind => StreamMessage::Call(message, kind),
-        })
-    }
-
-    /// Gives the link another turn after a stream was rejected, which a firewall may do while a detour works.
-    /// Returns `false` if the failure is final.
-    pub(crate) fn retry_on_link(&mut self, id: u64, cx: &mut Cx) -> bool {
-        let Some(outgoing) = self.in_flight.get_mut(&id) else {
-            return false;
-        };
-        if !outgoing.fits_link || outgoing.stream().is_none() || outgoing.attempts >= MAX_ATTEMPTS {
-            return false;
-        }
-        if !outgoing.is_on_shortcut() {
-            let due = cx.now + fallback_delay(cx) * 2;
-            outgoing.stage = Stage::Retrying { due };
-        }
-        outgoing.link_due = cx.now;
-        cx.timers.set_earlier(Timer::Direct, cx.now);
-        true
     }
 
     /// Handles a message's receipt, or the end of its stream.
@@ -298,8 +255,15 @@ impl Direct {
         }
     }
 
-    /// Handles [`Timer::Direct`]: expires requests, and closes and opens streams.
-    pub(crate) fn on_timer(&mut self, transport: &mut Transport, cx: &mut Cx) {
+    /// Handles [`Timer::Direct`]: falls back to links, expires requests, and closes and opens streams.
+    pub(crate) fn on_timer(
+        &mut self,
+        members: &Members,
+        transport: &mut Transport,
+        links: &mut Broadcast,
+        cx: &mut Cx,
+    ) {
+        self.fall_back_to_links(members, links, cx);
         let now = cx.now;
         self.fail_if(None, |it| it.deadline <= now, StreamFailure::TimedOut, cx);
         let is_unconfirmed = |it: &Outgoing| it.is_unconfirmed(now);
@@ -312,49 +276,33 @@ impl Direct {
         cx.timers.set_first(Timer::Direct, next);
     }
 
-    /// Closes the streams that are no longer needed, and gives one to each message that is due.
-    pub(crate) fn open_streams(&mut self, transport: &mut Transport, cx: &mut Cx) {
-        self.released.retain(|released| {
-            let role = transport.streams.get(released.stream).map(|it| &it.role);
-            let is_open = role == Some(&Role::Direct(released.message));
-            if is_open && released.deadline <= cx.now {
-                transport.streams.abandon(released.stream, cx);
-                return false;
-            }
-            is_open
-        });
-        if !mem::take(&mut self.needs_stream) {
-            return;
-        }
-        let mut open = SortedMap::<u64, usize>::new();
-        let streamed = self
-            .in_flight
-            .iter()
-            .filter(|(_, it)| it.stream().is_some());
-        let ending = self.released.iter().map(|it| &it.message);
-        for id in streamed.map(|(id, _)| id).chain(ending) {
-            *open.entry(id >> 32).or_default() += 1;
-        }
-        let now = cx.now;
-        let messages = self.in_flight.iter_mut();
-        for (&id, outgoing) in messages.filter(|(_, it)| it.needs_stream(now)) {
-            let open = open.entry(id >> 32).or_default();
-            if *open < STREAMS_PER_PEER {
-                *open += 1;
-                outgoing.open_stream(id, transport, cx);
-            } else {
-                self.needs_stream = true;
-            }
-        }
-    }
-
     /// Returns `true` if a reply is in flight.
     pub(crate) fn is_replying(&self) -> bool {
         self.in_flight.values().any(|it| it.kind.is_reply())
     }
 
+    /// Gives up the message or request of a command.
+    pub(crate) fn cancel(&mut self, command: CommandId, cx: &mut Cx) {
+        self.fail_if(
+            None,
+            |it| it.command == command,
+            StreamFailure::Cancelled,
+            cx,
+        );
+    }
+
+    /// Fails the messages to a member that has failed or left.
+    pub(crate) fn on_member_gone(&mut self, member: &Name, cx: &mut Cx) {
+        self.fail_if(Some(member), |_| true, StreamFailure::MemberGone, cx);
+    }
+
+    /// Fails all messages, because the node stops.
+    pub(crate) fn fail_all(&mut self, cx: &mut Cx) {
+        self.fail_if(None, |_| true, StreamFailure::Reset, cx);
+    }
+
     /// Fails the messages that `select` accepts, of those to one peer or of all.
-    pub(crate) fn fail_if(
+    fn fail_if(
         &mut self,
         peer: Option<&Name>,
         select: impl Fn(&Outgoing) -> bool,

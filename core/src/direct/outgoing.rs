@@ -17,8 +17,8 @@ use crate::transport::streams::Role;
 use crate::wire::message::DirectKind;
 
 #[derive(Debug, Clone, Saved)]
-pub(crate) struct Outgoing {
-    pub(crate) command: CommandId,
+pub(super) struct Outgoing {
+    pub(super) command: CommandId,
     pub(super) to: Name,
     pub(super) addr: SocketAddr,
     pub(super) kind: DirectKind,

@@ -300,8 +300,13 @@ impl Events {
     }
 
     /// Reports the times for which neither gossip nor a push/pull has brought an event. A quiet cluster
-    /// would otherwise keep them in the buffer's window for good. Call it periodically.
-    pub(crate) fn expire_gossip(&mut self, members: usize, cx: &mut Cx) {
+    /// would otherwise keep them in the buffer's window for good. Call it periodically. `is_gossiped` is `true` if some
+    /// member sends its events by gossip.
+    pub(crate) fn expire_gossip(&mut self, members: usize, is_gossiped: bool, cx: &mut Cx) {
+        // After a join without replay, a time without an event may be that of an event from before the join.
+        if !is_gossiped && self.joined_at.is_some() {
+            return;
+        }
         let (deadline, until) = self.awaited;
         if deadline <= cx.now && self.buffer.has_joined() && !self.log.has_gaps() {
             let period = scaling::push_pull_interval(cx.params.push_pull_interval, members);

@@ -3,7 +3,7 @@
 use serf_derive::Saved;
 
 use super::{Gossip, retransmit_limit};
-use crate::action::CommandId;
+use crate::action::{CommandId, Outcome};
 use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::error::CommandError;
@@ -37,6 +37,19 @@ pub(crate) struct Sent {
     pub(crate) complete: bool,
     /// The number of transmissions.
     pub(crate) packets: u32,
+}
+
+impl Sent {
+    /// Completes the command.
+    pub(crate) fn finish(self, cx: &mut Cx) {
+        let Self {
+            id,
+            complete,
+            packets,
+            ..
+        } = self;
+        cx.done(id, Outcome::Spread { complete, packets });
+    }
 }
 
 impl Gossip {
@@ -103,19 +116,14 @@ impl Gossip {
         sent
     }
 
-    /// Cancels and returns the next waiting command, when the node stops.
-    pub(crate) fn next_given_up(&mut self, cx: &mut Cx) -> Option<Sent> {
-        if self.awaited.is_empty() {
-            return None;
+    /// Completes the waiting commands as incomplete, because the node stops.
+    pub(crate) fn give_up_awaited(&mut self, cx: &mut Cx) {
+        for Awaited { id, subject, .. } in core::mem::take(&mut self.awaited) {
+            let complete = false;
+            let packets = self.packets(&subject).unwrap_or(0);
+            cx.done(id, Outcome::Spread { complete, packets });
         }
-        let Awaited { id, subject, .. } = self.awaited.remove(0);
         self.watch_awaited(cx);
-        Some(Sent {
-            id,
-            complete: false,
-            packets: self.packets(&subject).unwrap_or(0),
-            subject,
-        })
     }
 
     fn end(&mut self, index: usize, complete: bool, members: &Members, cx: &mut Cx) -> Sent {

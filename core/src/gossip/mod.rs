@@ -212,6 +212,14 @@ impl Gossip {
         self.queues.events.iter().map(|event| event.ltime).min()
     }
 
+    /// Returns `true` if a queued event is half a buffer behind the event clock at `time`. An event is lost if it is
+    /// still queued when its time leaves the receivers' buffers.
+    pub(crate) fn lags_behind(&self, time: LamportTime, cx: &Cx) -> bool {
+        let half = cx.params.event_buffer.div_ceil(2);
+        self.oldest_event()
+            .is_some_and(|oldest| oldest.after(half) <= time)
+    }
+
     /// Returns the statistics of all queues. Takes linear time.
     pub(crate) fn report(&self, now: Instant) -> QueueReport {
         self.queues.report(self.updates.stats(now), now)

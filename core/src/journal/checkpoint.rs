@@ -3,6 +3,7 @@
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
+use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
 use super::{KeyMark, MissingKey};
@@ -10,7 +11,8 @@ use crate::keyring::Keyring;
 use crate::rng::Rng;
 use crate::time::Instant;
 use crate::wire::label::Label;
-use crate::wire::seal::Sealer;
+use crate::wire::msgpack::Sink;
+use crate::wire::seal::{PACKET_OVERHEAD, Sealer};
 
 /// A whole node at one instant.
 ///
@@ -54,6 +56,41 @@ impl Checkpoint<'_> {
     pub const fn at(&self) -> Instant {
         Instant::from_nanos(self.at)
     }
+}
+
+/// Serialises a node, with room to encrypt it in place.
+#[inline]
+pub(crate) fn serialise(node: &impl Serialize) -> Vec<u8> {
+    /// A dynamic sink, so that the serialiser is compiled once for both passes.
+    struct Output<'a>(&'a mut dyn Sink);
+
+    impl Flavor for Output<'_> {
+        type Output = ();
+
+        fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+            self.try_extend(&[byte])
+        }
+
+        fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+            self.0.put(bytes);
+            Ok(())
+        }
+
+        fn finalize(self) -> postcard::Result<()> {
+            Ok(())
+        }
+    }
+
+    let write = |sink: &mut dyn Sink| {
+        postcard::serialize_with_flavor(node, Output(sink))
+            .expect("every field of a node is serialisable");
+    };
+    // A reallocation, also for the seal, would leave plaintext in freed memory.
+    let mut capacity = PACKET_OVERHEAD;
+    write(&mut capacity);
+    let mut saved = Vec::with_capacity(capacity);
+    write(&mut saved);
+    saved
 }
 
 /// The reason why a node cannot resume from a checkpoint.

@@ -50,6 +50,7 @@ mod tape;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use checkpoint::serialise;
 pub use checkpoint::{Checkpoint, CheckpointError};
 pub use entry::{Entry, Input, KeyMark, MissingKey, Start, StartError};
 pub use hash::{HASH_LEN, hash_action};

@@ -13,10 +13,11 @@ use serf_derive::Saved;
 
 use crate::action::{CommandId, Outcome};
 use crate::batch::longest_pause;
-use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
+use crate::context::{Cx, Phase};
 use crate::direct::Direct;
+use crate::error::CommandError;
 use crate::gossip::{Sent, Subject};
 use crate::member::Status;
 use crate::membership::Members;
@@ -54,11 +55,16 @@ struct Farewell {
 }
 
 impl Leave {
-    /// Begins the leave. The caller gossips the intent.
-    pub(crate) fn new(id: CommandId, members: &Members, cx: &Cx) -> Self {
+    /// Begins the leave of a running node. The caller gossips the intent.
+    pub(crate) fn begin(members: &Members, cx: &mut Cx) -> Result<Self, CommandError> {
+        match cx.phase {
+            Phase::Running => cx.phase = Phase::Leaving,
+            Phase::Leaving => return Err(CommandError::AlreadyLeaving),
+            Phase::Stopped => return Err(CommandError::NotRunning),
+        }
         let timeout = cx.params.broadcast_timeout;
-        Self {
-            id,
+        Ok(Self {
+            id: cx.take_command(),
             departs_at: cx.now + head_start(members, cx).min(timeout / 2),
             deadline: cx.now + timeout,
             replies_due: None,
@@ -66,7 +72,7 @@ impl Leave {
             packets: 0,
             farewell: None,
             stops_at: None,
-        }
+        })
     }
 
     /// Continues the leave after its intent or its departure has been gossiped. Returns `true` if it must

@@ -41,18 +41,18 @@ pub(crate) struct Legacy {
 }
 
 impl Legacy {
-    /// Starts a push/pull with a peer whose digest differs from this node's `members_digest` and
-    /// `events`.
+    /// Starts a push/pull with a peer whose digest differs from this node's members or `events`.
     pub(crate) fn on_digest(
         &mut self,
         (peer, theirs): (RawName<'_>, Digest),
-        (members_digest, events): (u64, &EventBuffer),
+        events: &EventBuffer,
         members: &Members,
         streams: &mut Streams,
         cx: &mut Cx,
     ) {
+        let own_members = (members.checksum() as u32).max(1);
         let comparable = theirs.covers_events() && events.floor() <= theirs.since;
-        let spacing = if theirs.members != 0 && theirs.members != (members_digest as u32).max(1) {
+        let spacing = if theirs.members != 0 && theirs.members != own_members {
             cx.params.probe_interval * DIGEST_PROBES
         } else if comparable && events.digest(theirs.since..events.end()) as u32 != theirs.events {
             // Under load the event digests always differ, so exchange no more often than periodic push/pull does.

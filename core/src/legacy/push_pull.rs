@@ -9,13 +9,28 @@ use crate::events::buffer::message_hash;
 use crate::member::Status;
 use crate::membership::Members;
 use crate::membership::table::record::sync_state;
-use crate::push_pull::write::{STATE_BUDGET, member_budget};
+use crate::push_pull::write::{LocalState, STATE_BUDGET, member_budget};
 use crate::wire::Wire;
 use crate::wire::memberlist::{self, Compressor};
 use crate::wire::message::{Clocks, MemberTime, StateEntry, Sync};
 
+impl LocalState<'_> {
+    /// Writes this node's half of a push/pull, without the `known_events` of [`listed_events`].
+    pub(crate) fn write_memberlist(
+        &self,
+        buf: &mut Vec<u8>,
+        join: bool,
+        known_events: &[u64],
+        cx: &mut Cx,
+    ) {
+        let state =
+            write_memberlist_state(self.events, known_events, self.clocks, self.members, cx);
+        write_memberlist_sync(buf, join, &state, self.members, cx);
+    }
+}
+
 /// Writes all members, followed by Serf's `state`.
-pub(crate) fn write_memberlist_sync(
+fn write_memberlist_sync(
     buf: &mut Vec<u8>,
     join: bool,
     state: &[u8],
@@ -34,8 +49,8 @@ pub(crate) fn write_memberlist_sync(
     writer.finish(state, compressor);
 }
 
-/// Encodes Serf's state, without the `known_events` of [`listed_events`]. In this format it also holds the members' intents.
-pub(crate) fn write_memberlist_state(
+/// Encodes Serf's state. In this format it also holds the members' intents.
+fn write_memberlist_state(
     events: &Events,
     known_events: &[u64],
     clocks: Clocks,

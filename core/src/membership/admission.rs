@@ -23,7 +23,7 @@ use crate::event::{Event, Exclusion};
 use crate::member::Name;
 use crate::sorted::SortedMap;
 use crate::time::Instant;
-use crate::transport::exchange::NOT_ADMITTED;
+use crate::transport::refusal::NOT_ADMITTED;
 use crate::wire::Wire;
 use crate::wire::message::{Accusation, Alive, RawName, Sync, SyncEntry, SyncState};
 

@@ -8,7 +8,7 @@
 //!
 //! - `table`: storage
 //! - `apply`: announcements, and refutation
-//! - `own`: changes of this node's record
+//! - `own`: this node's record
 //! - `report`: the events that a change causes
 //! - `accusations`: suspect and dead messages
 //! - `suspicion`: timers and verification of suspects

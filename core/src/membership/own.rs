@@ -1,4 +1,4 @@
-//! Changes this node's own record: its metadata, its tags and its departure.
+//! This node's own record: its metadata, its tags, its departure, and whether a packet is meant for it.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,6 +10,7 @@ use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};
 use crate::member::{Profile, release};
 use crate::tags::{self, Tags};
+use crate::wire::message::{Message, RawName};
 use crate::wire::remove_batches;
 
 impl Members {
@@ -63,5 +64,18 @@ impl Members {
         let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
         let state = State::Left;
         self.transition(cx.me, Transition::Gone { state, incarnation }, cx);
+    }
+
+    /// Returns `true`, and counts it, if a message shows that its packet is meant for an earlier owner of this
+    /// address. The gossip in that packet could merge two clusters.
+    #[inline(always)]
+    pub(crate) fn is_misdirected(&self, message: &Message<'_>, cx: &mut Cx) -> bool {
+        let misdirected = match message {
+            Message::Ping(ping) => ping.target != cx.name && ping.target != RawName::new(&[]),
+            Message::Recipient(id) => *id != self.own(cx).profile.id as u16,
+            _ => return false,
+        };
+        cx.counters.dropped_misdirected += u64::from(misdirected);
+        misdirected
     }
 }

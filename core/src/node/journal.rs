@@ -3,7 +3,6 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use postcard::ser_flavors::Flavor;
 use zeroize::Zeroizing;
 
 use super::Node;
@@ -11,7 +10,7 @@ use crate::action::{StreamId, StreamInput};
 use crate::config::{Identity, Params};
 use crate::error::CommandError;
 use crate::journal::{
-    Checkpoint, CheckpointError, Input, KeyMark, MissingKey, Start, StartError, Tape,
+    Checkpoint, CheckpointError, Input, KeyMark, MissingKey, Start, StartError, Tape, serialise,
 };
 use crate::keyring::report::KeyOperation;
 use crate::keyring::{Key, Keyring};
@@ -19,8 +18,7 @@ use crate::member::Name;
 use crate::snapshot::{EventCursors, Record, Recorder};
 use crate::time::Instant;
 use crate::wire::label::Label;
-use crate::wire::msgpack::Sink;
-use crate::wire::seal::{PACKET_OVERHEAD, Sealer};
+use crate::wire::seal::Sealer;
 
 impl Node {
     /// Like [`start`](Self::start), for a node that [records a journal](Self::recorded).
@@ -94,36 +92,7 @@ impl Node {
     /// Serialises a drained node, except for its keys and its profile pool.
     #[inline]
     pub(crate) fn save(&self) -> Vec<u8> {
-        /// A dynamic sink, so that the serialiser is compiled once for both passes.
-        struct Output<'a>(&'a mut dyn Sink);
-
-        impl Flavor for Output<'_> {
-            type Output = ();
-
-            fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-                self.try_extend(&[byte])
-            }
-
-            fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-                self.0.put(bytes);
-                Ok(())
-            }
-
-            fn finalize(self) -> postcard::Result<()> {
-                Ok(())
-            }
-        }
-
-        let write = |sink: &mut dyn Sink| {
-            postcard::serialize_with_flavor(self, Output(sink))
-                .expect("every field of a node is serialisable");
-        };
-        // A reallocation, also for the seal, would leave plaintext in freed memory.
-        let mut capacity = PACKET_OVERHEAD;
-        write(&mut capacity);
-        let mut saved = Vec::with_capacity(capacity);
-        write(&mut saved);
-        saved
+        serialise(self)
     }
 
     /// Deserialises a node. Returns `None` unless this build [saved](Self::save) the bytes.

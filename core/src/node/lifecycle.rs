@@ -5,7 +5,7 @@ use alloc::borrow::Cow;
 use core::net::SocketAddr;
 
 use super::Node;
-use crate::action::{CommandId, Outcome, StreamFailure};
+use crate::action::CommandId;
 use crate::context::Phase;
 use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};
@@ -153,22 +153,18 @@ impl Node {
         Ok(id)
     }
 
+    /// Dials further seeds, and completes the joins that have ended.
     pub(super) fn advance_joins(&mut self, on_timer: bool) {
-        let members = &self.members;
+        let Self { cx, members, .. } = self;
         let streams = &mut self.transport.streams;
-        for join in self
-            .push_pull
-            .joins
-            .advance(on_timer, members, streams, &mut self.cx)
-        {
-            if join.succeeded() && self.cx.is_running() {
-                if !join.mode.any {
-                    self.push_pull.redial.remember(join.tried(), &self.members);
-                }
+        for join in self.push_pull.joins.advance(on_timer, members, streams, cx) {
+            if self
+                .push_pull
+                .on_join_ended(&join, &self.members, &mut self.cx)
+            {
                 self.announce_join();
-                self.push_pull.exchange_soon(&mut self.cx);
             }
-            self.cx.done(join.id, join.outcome());
+            join.complete(&mut self.cx);
         }
     }
 
@@ -179,8 +175,8 @@ impl Node {
     }
 
     /// Leaves the cluster gracefully: delivers the replies in flight, broadcasts the leave, waits for it to propagate,
-    /// and stops. Completes with [`Outcome::Spread`], which is `complete` only if a member has acknowledged the
-    /// departure, or all peers are leaving or gone. The node stops even if the broadcast times out.
+    /// and stops. Completes with [`Outcome::Spread`](crate::Outcome::Spread), which is `complete` only if a member has
+    /// acknowledged the departure, or all peers are leaving or gone. The node stops even if the broadcast times out.
     ///
     /// The replies have twice [`stream_timeout`](crate::Config::stream_timeout). If one is still in flight then, the
     /// node departs, and the leave is not `complete`.
@@ -199,19 +195,14 @@ impl Node {
     /// ```
     pub fn leave(&mut self, now: Instant) -> Result<CommandId, CommandError> {
         self.begin_input(now, || Input::Leave);
-        match self.cx.phase {
-            Phase::Running => {}
-            Phase::Leaving => return Err(CommandError::AlreadyLeaving),
-            Phase::Stopped => return Err(CommandError::NotRunning),
-        }
-        self.cx.phase = Phase::Leaving;
+        let leave = Leave::begin(&self.members, &mut self.cx)?;
+        let id = leave.id;
+        self.leave = Some(leave);
         self.abandon_probe();
-        let id = self.cx.take_command();
-        let timeout = self.cx.params.broadcast_timeout;
-        self.leave = Some(Leave::new(id, &self.members, &self.cx));
         self.announce_leave();
         let subject = Subject::Intent(self.cx.name.clone());
-        self.await_sent(id, subject, self.cx.now + timeout / 2);
+        let deadline = self.cx.now + self.cx.params.broadcast_timeout / 2;
+        self.await_sent(id, subject, deadline);
         Ok(id)
     }
 
@@ -278,32 +269,20 @@ impl Node {
             }
             return;
         }
-        let Sent {
-            complete, packets, ..
-        } = sent;
-        self.cx.done(sent.id, Outcome::Spread { complete, packets });
+        sent.finish(&mut self.cx);
     }
 
     /// Stops the node after a leave or a lost name conflict, and completes all commands.
     pub(super) fn stop(&mut self) {
         self.cx.phase = Phase::Stopped;
-        self.transport.streams.abandon_all(&mut self.cx);
-        self.transport.close_tunnels(&mut self.cx);
-        self.transport.kept.close_all(&mut self.cx);
+        self.transport.close_all(&mut self.cx);
         self.broadcast.acks.release(&mut self.cx);
-        for join in self.push_pull.joins.take() {
-            self.cx.done(join.id, join.outcome());
-        }
-        while let Some(sent) = self.gossip.next_given_up(&mut self.cx) {
-            let complete = false;
-            let packets = sent.packets;
-            self.cx.done(sent.id, Outcome::Spread { complete, packets });
-        }
+        self.push_pull.joins.end_all(&mut self.cx);
+        self.gossip.give_up_awaited(&mut self.cx);
         self.broadcast
             .finish_commands(Instant::FAR_FUTURE, &mut self.cx);
         self.query_handler().end_queries_due(Instant::FAR_FUTURE);
-        self.direct
-            .fail_if(None, |_| true, StreamFailure::Reset, &mut self.cx);
+        self.direct.fail_all(&mut self.cx);
         if let Some(leave) = self.leave.take() {
             leave.end(&self.members, &mut self.cx);
         }

@@ -4,9 +4,8 @@ use alloc::borrow::Cow;
 use core::time::Duration;
 
 use super::Node;
-use crate::action::{CommandId, StreamFailure};
+use crate::action::CommandId;
 use crate::clock::LamportTime;
-use crate::context::Phase;
 use crate::error::CommandError;
 use crate::event::{MessageIntake, Request};
 use crate::journal::Input;
@@ -199,7 +198,8 @@ impl Node {
     }
 
     /// Refuses a request for which the application has no room. The requester fails at once with
-    /// [`StreamFailure::QueueFull`]. It times out instead if it runs version 0.1.5 or older, or the refusal is lost.
+    /// [`StreamFailure::QueueFull`](crate::StreamFailure::QueueFull). It times out instead if it runs version 0.1.5 or
+    /// older, or the refusal is lost.
     pub fn refuse_request(&mut self, request: &Request, now: Instant) {
         self.refuse(&request.from, request.id, now);
     }
@@ -220,36 +220,29 @@ impl Node {
             DirectKind::Message => Input::Send { member, payload },
             _ => Input::Call(member, payload, kind),
         });
-        let Self { cx, members, .. } = self;
-
-        if !(kind.is_reply() && cx.phase == Phase::Leaving) {
-            cx.check_running()?;
-        }
-        let command = self.direct.send(
-            message,
-            members,
-            &self.paths,
-            &mut self.transport,
-            &mut self.broadcast,
+        let Self {
             cx,
-        )?;
-        self.direct.open_streams(&mut self.transport, cx);
-        Ok(command)
+            members,
+            paths,
+            transport,
+            broadcast,
+            ..
+        } = self;
+        self.direct
+            .send(message, members, paths, transport, broadcast, cx)
     }
 
-    /// Gives up a message or request and frees its slot. It ends with [`StreamFailure::Cancelled`], but may
-    /// already have been delivered. Does nothing if it has ended.
+    /// Gives up a message or request and frees its slot. It ends with
+    /// [`StreamFailure::Cancelled`](crate::StreamFailure::Cancelled), but may already have been delivered. Does nothing
+    /// if it has ended.
     pub fn cancel_send(&mut self, command: CommandId, now: Instant) {
         self.begin_input(now, || Input::CancelSend(command));
-        let why = StreamFailure::Cancelled;
-        let cx = &mut self.cx;
-
-        self.direct
-            .fail_if(None, |it| it.command == command, why, cx);
+        self.direct.cancel(command, &mut self.cx);
     }
 
     /// Stops or resumes accepting direct messages and requests. Pause while the application has no room for
-    /// more. A request then fails at once with [`StreamFailure::QueueFull`], and a message after one more attempt.
+    /// more. A request then fails at once with [`StreamFailure::QueueFull`](crate::StreamFailure::QueueFull), and a message
+    /// after one more attempt.
     pub fn pause_messages(&mut self, paused: bool) {
         if self.direct.paused != paused {
             self.tape.input(None, || Input::PauseMessages(paused));

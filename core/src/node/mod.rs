@@ -11,13 +11,12 @@
 //!   reads it; `journal` records and replays, and `simulation` serves the simulator
 //! - the dispatch: `receive` of datagrams, `streams` of streams, `replication` of the payloads of links, `tick` of
 //!   timers, and `output` of pending outputs
-//! - membership, which reaches every part: `updates` applies what arrives, `merge` a push/pull, and `changed` the
-//!   consequences
+//! - the inputs that reach many parts: `members` for a member's update, and `merge` for a peer's state
 
-mod changed;
 mod commands;
 mod journal;
 mod lifecycle;
+mod members;
 mod merge;
 mod messages;
 mod output;
@@ -28,7 +27,6 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod tick;
-mod updates;
 mod view;
 
 use alloc::sync::Arc;

@@ -2,21 +2,16 @@
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
-use core::time::Duration;
 
 use super::Node;
 use crate::action::Action;
-use crate::context::Phase;
 use crate::context::dest::Dest;
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
-use crate::direct::FRAME_OVERHEAD;
 use crate::event::Event;
-use crate::legacy::push_pull::{write_memberlist_state, write_memberlist_sync};
 use crate::legacy::write_versions;
 use crate::packet::{Packer, Routing};
-use crate::push_pull::write::{can_repair_with, list_budget, write_state, write_sync};
+use crate::push_pull::write::LocalState;
 use crate::queries::respond::relayed;
-use crate::time::Instant;
 use crate::wire::Wire;
 use crate::wire::message::{
     Ack, Checksums, Message, Nack, Payload, Ping, SerfMessage, StreamMessage,
@@ -51,7 +46,7 @@ impl Node {
     pub fn poll_action(&mut self, buf: &mut Vec<u8>) -> Action {
         if !self.tape.is_recording() {
             return match self.cx.outbox.is_empty() {
-                true => self.wait(),
+                true => Action::Wait(self.cx.rest()),
                 false => self.next_action(buf),
             };
         }
@@ -93,7 +88,7 @@ impl Node {
                     Some(action) => return action,
                     None => continue,
                 },
-                None => return self.wait(),
+                None => return Action::Wait(self.cx.rest()),
             };
             if let Some(to) = sent {
                 return Action::SendDatagram { to };
@@ -107,21 +102,6 @@ impl Node {
         to.tree
             .then(|| self.repair_handler().advertised_checksums())
             .flatten()
-    }
-
-    #[inline(always)]
-    fn wait(&mut self) -> Action {
-        self.cx.outbox.rest();
-        if self.cx.phase == Phase::Stopped {
-            return Action::Wait(None);
-        }
-        // Inputs fire no timers, so an overdue timer waits for the next tick.
-        let deadline = self
-            .cx
-            .timers
-            .first()
-            .max(self.cx.now + Duration::from_nanos(1));
-        Action::Wait((deadline != Instant::FAR_FUTURE).then_some(deadline))
     }
 
     /// Returns `None` if there is nothing to send.
@@ -310,15 +290,10 @@ impl Node {
                 }
             }
         };
-        let Self { transport, cx, .. } = self;
-        if let StreamMessage::Direct(direct) | StreamMessage::Call(direct, _) = &message {
-            // The fields after the payload would otherwise move it to a larger buffer.
-            buf.reserve(direct.payload.len() + FRAME_OVERHEAD);
-            transport
-                .streams
-                .on_written(to.id, direct.payload.len(), cx);
-        }
-        Some(transport.write_message(to, buf, &message, cx))
+        Some(
+            self.transport
+                .write_message(to, buf, &message, &mut self.cx),
+        )
     }
 
     /// Writes one direction of a push/pull.
@@ -333,41 +308,22 @@ impl Node {
         let start = buf.len();
         let clocks = self.clocks().times();
         let checksums = self.repair_handler().checksums();
-        let Self {
-            cx,
-            members,
-            events,
-            ..
-        } = self;
+        let state = LocalState {
+            members: &self.members,
+            events: &self.events,
+            states: &self.states,
+            clocks,
+            checksums,
+        };
+        let cx = &mut self.cx;
         match to.wire {
             Wire::Native => {
-                let legacy_peer = to.dialled && join || members.table().legacy() > 0;
                 let peer = self.transport.streams.get(to.id).map(|stream| stream.peer);
-                let can_repair = |peer| can_repair_with(peer, members, events, cx);
-                let brief = brief && (!to.dialled || peer.is_some_and(can_repair));
-                let has_keys = join && !to.dialled;
-                let budget = if has_keys { list_budget(brief) } else { 0 };
-                let key_values = self.states.write_sync(budget, members, cx);
-                let state = write_state(
-                    events,
-                    clocks,
-                    checksums,
-                    &key_values,
-                    legacy_peer,
-                    brief,
-                    cx,
-                );
-                write_sync(buf, join, &state, members, cx);
+                state.write(buf, to, peer, join, brief, cx);
             }
-            Wire::Memberlist => {
-                let state = write_memberlist_state(events, known_events, clocks, members, cx);
-                write_memberlist_sync(buf, join, &state, members, cx);
-            }
+            Wire::Memberlist => state.write_memberlist(buf, join, known_events, cx),
         }
-        self.transport
-            .streams
-            .on_written(to.id, buf.len() - start, cx);
-        self.transport.write_stream(to, buf, start, cx)
+        self.transport.write_sync(to, buf, start, cx)
     }
 
     /// Writes one datagram, then ends the commands that waited for the gossip in it.

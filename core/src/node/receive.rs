@@ -17,8 +17,7 @@ use crate::paths::{Arrival, Received};
 use crate::probe::{Acked, round_trips};
 use crate::time::Instant;
 use crate::transport::UNAWAITED_SEQ;
-use crate::transport::streams::Purpose;
-use crate::wire::message::{Ack, HopAck, IndirectPing, Message, Ping, Query, RawName, SerfMessage};
+use crate::wire::message::{Ack, HopAck, IndirectPing, Message, Ping, Query, SerfMessage};
 use crate::wire::native::{self, MessageError, read_message, read_packet};
 use crate::wire::{Wire, memberlist};
 
@@ -92,7 +91,7 @@ impl Node {
         while let Some(encoded) = messages.next_encoded() {
             // Matching by reference avoids a move, which costs more than decoding.
             match &encoded.and_then(read_message) {
-                Ok(message) if self.is_misdirected(message) => return,
+                Ok(message) if self.members.is_misdirected(message, &mut self.cx) => return,
                 Ok(message) => self.on_message(from, Wire::Native, message),
                 Err(MessageError::Unknown { .. }) => self.cx.counters.skipped_unknown += 1,
                 Err(MessageError::Malformed) => self.cx.counters.dropped_malformed += 1,
@@ -110,7 +109,7 @@ impl Node {
             Ok(mut messages) => {
                 for message in messages.by_ref() {
                     match message {
-                        Ok(message) if self.is_misdirected(&message) => break,
+                        Ok(message) if self.members.is_misdirected(&message, &mut self.cx) => break,
                         Ok(message) => self.on_message(from, Wire::Memberlist, &message),
                         Err(error) => self.cx.counters.count_refused(error),
                     }
@@ -163,19 +162,6 @@ impl Node {
         self.receive(from, unlabelled);
         self.transport.envelope.expose(is_outer_exposed);
         self.paths.arrival = outer_arrival;
-    }
-
-    /// Returns true, and counts it, if the packet is meant for an earlier owner of this address. The
-    /// gossip in it could merge two clusters.
-    #[inline(always)]
-    fn is_misdirected(&mut self, message: &Message<'_>) -> bool {
-        let misdirected = match message {
-            Message::Ping(ping) => ping.target != self.cx.name && ping.target != RawName::new(&[]),
-            Message::Recipient(id) => *id != self.own_record().profile.id as u16,
-            _ => return false,
-        };
-        self.cx.counters.dropped_misdirected += u64::from(misdirected);
-        misdirected
     }
 
     // Inlined into both decoding loops, because passing a message costs as much as decoding it.
@@ -294,33 +280,20 @@ impl Node {
                     .filter(|it| it.profile.addr == to)
             });
             may_be_unknown |= differ;
-            let name = ping.source_name;
-            let members = &self.members;
-            let cx = &self.cx;
-            if self
-                .push_pull
-                .should_dial_namesake(name, to, differ, members, cx)
-            {
-                self.exchange(Purpose::Periodic, (to, wire));
-            }
+            self.dialler()
+                .dial_if_namesake(ping.source_name, (to, wire), differ);
         }
         if may_be_unknown {
             self.dialler().on_probed(ping, from, wire);
         }
         if let Some(theirs) = digest {
-            let checksum = self.members.checksum();
-            let own = (checksum, &self.events.buffer);
-            let Self {
-                cx,
-                members,
-                transport,
-                ..
-            } = self;
+            let Self { cx, members, .. } = self;
+            let streams = &mut self.transport.streams;
             self.legacy.on_digest(
                 (ping.source_name, theirs),
-                own,
+                &self.events.buffer,
                 members,
-                &mut transport.streams,
+                streams,
                 cx,
             );
         }

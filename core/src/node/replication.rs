@@ -1,20 +1,17 @@
 //! Passes the payloads that arrive over [links](crate::broadcast) to the parts whose data they carry, and
-//! applies what [repair](crate::repair) has fetched.
+//! starts [repair](crate::repair) when a peer's checksums differ.
 
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
 use crate::batch::SMALL_CLUSTER;
-use crate::events::Past;
 use crate::keyring::report::KeyOperation;
 use crate::membership::Members;
 use crate::membership::table::record::Record;
 use crate::wire::message::{
-    Checksums, Class, Fragment, Hop, Message, Payload, RawName, RepairMessage, SerfMessage,
-    StateDelta, Topic,
+    Checksums, Class, Fragment, Hop, Message, Payload, RawName, SerfMessage, Topic,
 };
-use crate::wire::native::Items;
 
 impl Node {
     #[inline(never)]
@@ -102,23 +99,12 @@ impl Node {
         source: SocketAddr,
         ack_to: Option<SocketAddr>,
     ) {
-        let Self {
-            cx,
-            members,
-            events,
-            ..
-        } = self;
+        let Self { cx, members, .. } = self;
         match payload {
             Some(Payload::Event(chained, sender)) => {
-                events.on_chained_event(&chained, sender, Some(0), cx);
-                self.spreader().deliver_events();
+                self.spreader().on_tree_event(&chained, sender)
             }
-            Some(Payload::GossipedEvent(event)) => {
-                if events.on_gossiped_event(&event, cx).is_some() {
-                    self.spreader()
-                        .forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event)));
-                }
-            }
+            Some(Payload::GossipedEvent(event)) => self.spreader().on_large_event(event),
             Some(Payload::Query(query)) if KeyOperation::is_asked_by(query.name) => {
                 cx.counters.dropped_key_operations += 1;
             }
@@ -184,37 +170,5 @@ impl Node {
             self.repair_handler().offer(topic, &peer);
         }
         members_differ
-    }
-
-    fn on_repair(&mut self, message: &RepairMessage<'_>) {
-        if let Some(fetched) = self.repair_handler().on_message(message) {
-            self.apply_delta(fetched.topic, fetched.delta);
-            self.repair_handler().on_applied(&fetched);
-        }
-    }
-
-    fn apply_delta(&mut self, topic: Topic, delta: &[u8]) {
-        match topic {
-            Topic::Members => {
-                let (entries, source) = self.repair_handler().read_members(delta);
-                self.merge_entries(
-                    entries.into_iter().map(Ok),
-                    source,
-                    |_, _| false,
-                    |_, ()| (),
-                );
-            }
-            Topic::Events => {
-                self.events.apply_log(delta, Past::default(), &mut self.cx);
-                self.spreader().deliver_events();
-            }
-            Topic::State => {
-                for delta in Items::<StateDelta<'_>>::new(delta).flatten() {
-                    self.spreader().on_state(&delta, false);
-                }
-            }
-            Topic::GossipedEvents => self.events.apply_gossiped(delta, &mut self.cx),
-            Topic::ClusterKeys => self.spreader().on_cluster_keys(delta, None),
-        }
     }
 }

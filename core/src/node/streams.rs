@@ -9,19 +9,16 @@ use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::{Cx, Phase};
 use crate::journal::Input;
 use crate::legacy::answer_versions;
-use crate::legacy::push_pull::listed_events;
 use crate::paths::Arrival;
-use crate::push_pull::identify;
-use crate::push_pull::write::is_brief;
 use crate::secret;
 use crate::time::Instant;
 use crate::transport::UNAWAITED_SEQ;
 use crate::transport::exchange::{self, Closed, Progress};
 use crate::transport::kept::KEPT;
-use crate::transport::streams::{IDENTIFY_SEQ, Role};
+use crate::transport::streams::Role;
 use crate::wire::memberlist::Unpacker;
 use crate::wire::message::{Direct, DirectKind, StateDelta, StreamMessage};
-use crate::wire::{Wire, native};
+use crate::wire::native;
 
 impl Node {
     /// Registers an inbound connection. Use the returned id for its inputs until
@@ -107,11 +104,7 @@ impl Node {
         let mut unpacker = Unpacker::new();
         let (wire, message) = exchange::decode(bytes, peer, &mut unpacker, &mut self.cx);
         if exposed && !matches!(message, Ok(StreamMessage::Refusal(_))) {
-            // HashiCorp Serf reports the cause itself if it cannot decrypt the reply.
-            let sealed = wire == Wire::Memberlist;
-            let fault = StreamFailure::Undecryptable;
-            let cx = &mut self.cx;
-            return self.transport.refuse_stream(id, fault, sealed, cx);
+            return self.transport.refuse_plaintext(id, wire, &mut self.cx);
         }
         let to = StreamWrite {
             id,
@@ -126,13 +119,8 @@ impl Node {
                 Err(StreamFailure::NotAdmitted)
             }
             (Role::Inbound, Ok(StreamMessage::Ping(ping))) if ping.target == self.cx.name => {
-                if ping.seq != IDENTIFY_SEQ {
-                    self.dialler().on_probed(&ping, peer, wire);
-                }
-                let members = &self.members;
-                let cx = &mut self.cx;
-                let references = identify::references(&ping, members, &mut self.push_pull.rng, cx);
-                reply(StreamContent::Ack(ping.seq, references), cx);
+                let ack = self.dialler().answer_ping(&ping, peer, wire);
+                reply(ack, &mut self.cx);
                 Ok(())
             }
             (Role::Inbound, Ok(StreamMessage::Tunnel(ping))) if ping.target == self.cx.name => {
@@ -163,32 +151,15 @@ impl Node {
                 Ok(())
             }
             (Role::Inbound, Ok(StreamMessage::Sync(sync))) => {
-                self.merge(&sync, peer, wire, false).map(|()| {
-                    self.cx.counters.syncs_answered += 1;
-                    let unknown = self.members.unknown_joiners(&sync, peer, wire, &self.cx);
-                    let join = sync.join;
-                    let brief = is_brief(&sync, wire, &self.cx);
-                    reply(
-                        StreamContent::Sync {
-                            join,
-                            brief,
-                            unknown,
-                            known_events: listed_events(&sync, wire, &self.cx),
-                        },
-                        &mut self.cx,
-                    );
-                })
+                let merged = self.merge(sync, peer, wire, false);
+                merged.map(|()| self.answer_sync(&sync, peer, to))
             }
             (Role::Sync { purpose, .. }, Ok(StreamMessage::Sync(sync))) => {
-                self.merge_reply(*purpose, &sync, peer, wire)
+                let merged = self.merge(sync, peer, wire, true);
+                merged.map(|()| self.on_reply_merged(*purpose, peer))
             }
             (Role::Identify { target, .. }, Ok(StreamMessage::Ack(ack))) => {
-                match identify::is_foreign(ack.payload, target, &self.members, &self.cx) {
-                    true if !self.push_pull.redial.remembers(peer) => {
-                        Err(StreamFailure::OtherCluster)
-                    }
-                    _ => Ok(()),
-                }
+                self.dialler().check_identity(ack.payload, target, peer)
             }
             (Role::Ping { seq, .. }, Ok(StreamMessage::Ack(ack))) if ack.seq == *seq => Ok(()),
             (Role::Inbound, Ok(StreamMessage::StateVersions(versions))) => {
@@ -207,15 +178,7 @@ impl Node {
             }
             (_, Ok(_)) => Err(StreamFailure::Protocol),
         };
-        let cx = &mut self.cx;
-        match ended {
-            Ok(()) => self.transport.close_stream(id, Ok(()), cx),
-            Err(fault) => {
-                // HashiCorp Serf would report a plaintext refusal as an encryption error.
-                let sealed = fault == StreamFailure::NotAdmitted && wire == Wire::Memberlist;
-                self.transport.refuse_stream_in(wire, id, fault, sealed, cx)
-            }
-        }
+        self.transport.end_stream(id, wire, ended, &mut self.cx)
     }
 
     fn on_streamed_message(
@@ -264,12 +227,14 @@ impl Node {
                 }
             }
             Role::Direct(message) => {
-                let may_have_detour =
-                    self.paths.has_detours() && result.is_err_and(StreamFailure::is_rejection);
-                if !may_have_detour || !self.direct.retry_on_link(message, &mut self.cx) {
-                    self.direct.on_result(message, result, &mut self.cx);
-                }
-                self.direct.open_streams(&mut self.transport, &mut self.cx);
+                let Self {
+                    cx,
+                    paths,
+                    transport,
+                    ..
+                } = self;
+                self.direct
+                    .on_stream_closed(message, result, paths, transport, cx);
             }
             Role::Ping { seq, target, .. } => {
                 self.detector.on_stream_ping_done(seq, result.is_ok());

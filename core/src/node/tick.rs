@@ -1,6 +1,5 @@
 //! Dispatches timers.
 
-use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::Node;
@@ -12,8 +11,6 @@ use crate::membership::Source;
 use crate::membership::accusations::Silent;
 use crate::membership::suspicion::verify::Expiry;
 use crate::time::Instant;
-use crate::transport::streams::Purpose;
-use crate::wire::Wire;
 
 impl Node {
     /// Fires the timers that are due at `now`.
@@ -78,8 +75,7 @@ impl Node {
             Timer::Reminder => self.query_handler().remind(),
             Timer::Direct => {
                 self.direct
-                    .fall_back_to_links(members, &mut self.broadcast, cx);
-                self.direct.on_timer(&mut self.transport, cx);
+                    .on_timer(members, &mut self.transport, &mut self.broadcast, cx);
             }
             Timer::State => self.states.expire_states(members, cx),
             Timer::LargeEvent => self.legacy.gateway.sync(members, streams, cx),
@@ -183,6 +179,19 @@ impl Node {
         }
     }
 
+    /// Cancels the probe in flight and its stream.
+    pub(super) fn abandon_probe(&mut self) {
+        self.close_probe_stream();
+        self.detector.abandon_probe(&mut self.cx);
+    }
+
+    /// Closes the stream of the probe in flight.
+    fn close_probe_stream(&mut self) {
+        if let Some(stream) = self.detector.take_stream() {
+            self.transport.streams.abandon(stream, &mut self.cx);
+        }
+    }
+
     fn suspect_overdue(&mut self) {
         while let Some(silent) = self.detector.expire_overdue(&self.members, &mut self.cx) {
             self.search_before_suspicion(silent);
@@ -225,17 +234,7 @@ impl Node {
     fn push_pull(&mut self) {
         // Checksums do not cover the event clock, and gossiped events are refused if their time lags.
         let agreed = self.repair.has_agreed(&self.cx) && self.sends_by_tree();
-        let Self { cx, members, .. } = self;
-        let busy = self.transport.streams.count(Purpose::Periodic) > 0;
-        if let Some(partner) = self.push_pull.next_partner(members, busy, agreed, cx) {
-            self.exchange(Purpose::Periodic, partner);
-        }
-    }
-
-    /// Starts a push/pull.
-    pub(super) fn exchange(&mut self, purpose: Purpose, (to, wire): (SocketAddr, Wire)) {
-        let streams = &mut self.transport.streams;
-        streams.exchange(purpose, to, wire, &mut self.cx);
+        self.dialler().on_timer(agreed);
     }
 
     /// Removes members whose reap timeout has passed.
@@ -249,13 +248,10 @@ impl Node {
         self.broadcast.reap(&self.cx);
         self.cx.reap_delays();
         self.members.reap_flapping(&self.cx);
-        // Reports the Lamport times that still have no event as losses, because their senders may be gone. A node
-        // that joined without replay skips this if no member gossips its events: such a time may be from before its
-        // join.
         let table = self.members.table();
-        if table.legacy() > 0 || !self.sends_by_tree() || self.events.joined_at.is_none() {
-            self.events.expire_gossip(table.live(), &mut self.cx);
-        }
+        let is_gossiped = table.legacy() > 0 || !self.sends_by_tree();
+        self.events
+            .expire_gossip(table.live(), is_gossiped, &mut self.cx);
         let expired = self.members.expired(&self.cx);
         self.forget(&expired, &Cause::Expired);
     }

@@ -201,14 +201,10 @@ impl Node {
     /// with [`CommandError::Overloaded`](crate::CommandError::Overloaded).
     #[must_use]
     pub fn is_congested(&self) -> bool {
-        // A gossiped event is lost if it is still queued when it leaves the receivers' buffers.
-        let lags = |oldest: LamportTime| {
-            oldest.after(self.cx.params.event_buffer.div_ceil(2)) <= self.event_time()
-        };
         self.broadcast.is_congested(&self.members, &self.cx)
             || !self.sends_by_tree()
                 && self.alive_count() > 1
-                && self.gossip.oldest_event().is_some_and(lags)
+                && self.gossip.lags_behind(self.event_time(), &self.cx)
     }
 
     /// Returns `true` once the node has stopped.
@@ -234,11 +230,6 @@ impl Node {
 
     pub(super) fn sends_by_tree(&self) -> bool {
         spread::sends_by_tree(&self.members, &self.cx)
-    }
-
-    /// Returns the bytes available for messages in a packet.
-    pub(super) fn packet_capacity(&self) -> usize {
-        self.transport.envelope.room(self.cx.params.packet_budget)
     }
 
     /// Returns the Lamport time of the next join or leave.

@@ -29,14 +29,14 @@ pub(crate) struct Arrival {
 
 /// The peer of a push/pull, and how the exchange began.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Contact<'a> {
-    pub(crate) peer: SocketAddr,
+pub(super) struct Contact<'a> {
+    pub(super) peer: SocketAddr,
     /// The peer's name, if it states one.
-    pub(crate) from: Option<RawName<'a>>,
+    pub(super) from: Option<RawName<'a>>,
     /// Whether this node opened the stream.
-    pub(crate) dialled: bool,
+    pub(super) dialled: bool,
     /// Whether it is a join.
-    pub(crate) join: bool,
+    pub(super) join: bool,
 }
 
 /// The signs that a cluster knew this node before its first push/pull ended.
@@ -63,7 +63,7 @@ impl PushPull {
     }
 
     /// Classifies a push/pull before it is merged.
-    pub(crate) fn arrival(
+    pub(super) fn arrival(
         &self,
         contact: Contact<'_>,
         members: &Members,

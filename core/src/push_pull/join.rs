@@ -57,11 +57,13 @@ impl Join {
         self.contacted.iter().chain(failed).copied()
     }
 
-    pub(crate) fn outcome(self) -> Outcome {
-        Outcome::Join {
+    /// Completes the command.
+    pub(crate) fn complete(self, cx: &mut Cx) {
+        let outcome = Outcome::Join {
             contacted: self.contacted,
             failed: self.failed,
-        }
+        };
+        cx.done(self.id, outcome);
     }
 }
 
@@ -157,8 +159,10 @@ impl Joins {
         completed
     }
 
-    /// Removes all joins, because the node stops.
-    pub(crate) fn take(&mut self) -> Vec<Join> {
-        core::mem::take(&mut self.0)
+    /// Completes all joins, because the node stops.
+    pub(crate) fn end_all(&mut self, cx: &mut Cx) {
+        for join in core::mem::take(&mut self.0) {
+            join.complete(cx);
+        }
     }
 }

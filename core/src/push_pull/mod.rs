@@ -2,10 +2,11 @@
 //!
 //! This file schedules the periodic ones.
 //!
-//! - `dial`: beginning joins, and following a dial to its end
+//! - `dial`: beginning joins and other push/pulls, and following a dial to its end
 //! - `join`: joins in flight
 //! - `redial`: lost seeds and failed members
 //! - `identify`: whether a dialled node is still the lost member
+//! - `merge`: the steps of merging a peer's state
 //! - `arrival`: whether a push/pull is the first, and which events it skips
 //! - `entries`, `clocks`: comparing a peer's members with the table, and following its clocks
 //! - `write`: encoding this node's state
@@ -14,8 +15,9 @@ pub(crate) mod arrival;
 pub(crate) mod clocks;
 pub(crate) mod dial;
 pub(crate) mod entries;
-pub(crate) mod identify;
+mod identify;
 pub(crate) mod join;
+pub(crate) mod merge;
 pub(crate) mod redial;
 pub(crate) mod write;
 
@@ -26,7 +28,7 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 use self::arrival::History;
-use self::join::{Joins, MAX_SEEDS};
+use self::join::{Join, Joins, MAX_SEEDS};
 use self::redial::{Redial, is_candidate};
 use crate::config::Params;
 use crate::context::Cx;
@@ -75,7 +77,7 @@ impl PushPull {
     }
 
     /// Returns a random live member for a push/pull, unless the previous one is still in flight.
-    pub(crate) fn next_partner(
+    fn next_partner(
         &mut self,
         members: &Members,
         busy: bool,
@@ -158,7 +160,7 @@ impl PushPull {
 
     /// Returns true, at most once per interval, if a peer at `addr` uses the name of another live
     /// member. Repair is addressed by name, so only a push/pull shows that peer the conflict.
-    pub(crate) fn should_dial_namesake(
+    fn should_dial_namesake(
         &mut self,
         name: RawName<'_>,
         addr: SocketAddr,
@@ -177,6 +179,18 @@ impl PushPull {
             self.next_namesake = cx.now + cx.params.push_pull_interval;
         }
         due
+    }
+
+    /// Follows up a join that has ended. Returns `true` if this node must announce it.
+    pub(crate) fn on_join_ended(&mut self, join: &Join, members: &Members, cx: &mut Cx) -> bool {
+        if !join.succeeded() || !cx.is_running() {
+            return false;
+        }
+        if !join.mode.any {
+            self.redial.remember(join.tried(), members);
+        }
+        self.exchange_soon(cx);
+        true
     }
 
     /// Returns the failed members in the order in which a rejoin dials them.

@@ -5,14 +5,63 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::context::Cx;
-use crate::direct::FRAME_OVERHEAD;
+use crate::context::outbox::StreamWrite;
 use crate::events::Events;
+use crate::kv::States;
 use crate::member::VersionRange;
 use crate::membership::table::record::{State, sync_state};
 use crate::membership::{Members, same_endpoint};
 use crate::reconcile::{Delta, Request};
+use crate::transport::frame::FRAME_OVERHEAD;
 use crate::wire::message::{Checksums, Clocks, Sync, SyncExtension};
 use crate::wire::{Wire, native};
+
+/// What a push/pull tells of this node.
+pub(crate) struct LocalState<'a> {
+    pub(crate) members: &'a Members,
+    pub(crate) events: &'a Events,
+    pub(crate) states: &'a States,
+    pub(crate) clocks: Clocks,
+    pub(crate) checksums: Checksums,
+}
+
+impl LocalState<'_> {
+    /// Writes this node's half of a push/pull with `peer`. With `brief`, it may leave a backlog to repair.
+    pub(crate) fn write(
+        &self,
+        buf: &mut Vec<u8>,
+        to: StreamWrite,
+        peer: Option<SocketAddr>,
+        join: bool,
+        brief: bool,
+        cx: &mut Cx,
+    ) {
+        let Self {
+            members,
+            events,
+            states,
+            clocks,
+            checksums,
+        } = *self;
+        // The seed of a join may be of any release.
+        let legacy_peer = to.dialled && join || members.table().legacy() > 0;
+        let can_repair = |peer| can_repair_with(peer, members, events, cx);
+        let brief = brief && (!to.dialled || peer.is_some_and(can_repair));
+        let has_keys = join && !to.dialled;
+        let budget = if has_keys { list_budget(brief) } else { 0 };
+        let key_values = states.write_sync(budget, members, cx);
+        let state = write_state(
+            events,
+            clocks,
+            checksums,
+            &key_values,
+            legacy_peer,
+            brief,
+            cx,
+        );
+        write_sync(buf, join, &state, members, cx);
+    }
+}
 
 /// Returns the bytes that a push/pull has left for members, next to Serf's `state`.
 pub(crate) fn member_budget(state: &[u8], cx: &Cx) -> usize {
@@ -21,13 +70,7 @@ pub(crate) fn member_budget(state: &[u8], cx: &Cx) -> usize {
 }
 
 /// Writes all members, followed by Serf's `state`.
-pub(crate) fn write_sync(
-    buf: &mut Vec<u8>,
-    join: bool,
-    state: &[u8],
-    members: &Members,
-    cx: &mut Cx,
-) {
+fn write_sync(buf: &mut Vec<u8>, join: bool, state: &[u8], members: &Members, cx: &mut Cx) {
     let budget = member_budget(state, cx);
     // A typical entry size, to avoid repeated growth.
     buf.reserve((members.table().len() * 64).min(budget));
@@ -53,17 +96,12 @@ pub(crate) const STATE_BUDGET: usize = 2 << 20;
 const BRIEF_BUDGET: usize = 2_048;
 
 /// Returns the size limit of each list of events or keys.
-pub(crate) const fn list_budget(brief: bool) -> usize {
+const fn list_budget(brief: bool) -> usize {
     if brief { BRIEF_BUDGET } else { usize::MAX }
 }
 
 /// Returns `true` if repair can bring this node and the member at `peer` what a push/pull omits.
-pub(crate) fn can_repair_with(
-    peer: SocketAddr,
-    members: &Members,
-    events: &Events,
-    cx: &Cx,
-) -> bool {
+fn can_repair_with(peer: SocketAddr, members: &Members, events: &Events, cx: &Cx) -> bool {
     let mut profiles = members.table().iter().map(|(_, record)| &record.profile);
     cx.tree
         && !cx.params.push_pull_interval.is_zero()
@@ -80,7 +118,7 @@ pub(crate) fn is_brief(request: &Sync<'_>, wire: Wire, cx: &Cx) -> bool {
 
 /// Encodes the state for the native wire format. `legacy_peer` is false if the peer is known to
 /// support the tree.
-pub(crate) fn write_state(
+fn write_state(
     history: &Events,
     clocks: Clocks,
     checksums: Checksums,

@@ -11,7 +11,9 @@ use crate::kv::StateUpdate;
 use crate::kv::data::{StateScope, StateWrites};
 use crate::legacy::Gateway;
 use crate::limits::user_event_fits;
-use crate::wire::message::{self, Message, Payload, RawName, Sender, SerfMessage, StateDelta};
+use crate::wire::message::{
+    self, ChainedEvent, Message, Payload, RawName, Sender, SerfMessage, StateDelta,
+};
 
 impl Spreader<'_> {
     /// Delivers an event of this node's application, and broadcasts it.
@@ -57,6 +59,20 @@ impl Spreader<'_> {
         self.cx.counters.skipped_too_large += 1;
         self.send_to_all(&Payload::GossipedEvent(*message));
         Gateway::schedule_sync(self.cx);
+    }
+
+    /// Logs an event from the tree, and delivers those that are now in order.
+    pub(crate) fn on_tree_event(&mut self, chained: &ChainedEvent<'_>, sender: Sender<'_>) {
+        self.events
+            .on_chained_event(chained, sender, Some(0), self.cx);
+        self.deliver_events();
+    }
+
+    /// Delivers an event without an origin that has come down the tree, because it was too large for gossip.
+    pub(crate) fn on_large_event(&mut self, event: message::UserEvent<'_>) {
+        if self.events.on_gossiped_event(&event, self.cx).is_some() {
+            self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event)));
+        }
     }
 
     /// Delivers the events that the log has released.

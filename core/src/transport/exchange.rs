@@ -1,5 +1,4 @@
-//! The life cycle of a stream: request, framing, refusal and close (wire-protocol reference,
-//! section 4).
+//! The life cycle of a stream: request, framing and close (wire-protocol reference, section 4).
 //!
 //! An exchange is one message each way. The accepting side merges the request before it replies, so
 //! the reply contains any refutation.
@@ -13,8 +12,6 @@ use super::streams::{IDENTIFY_SEQ, Purpose, Role};
 use crate::action::{StreamFailure, StreamId, StreamInput};
 use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::{Cx, Phase};
-use crate::event::Event;
-use crate::limits::shortened;
 use crate::time::Instant;
 use crate::wire::memberlist::{self, Unpacker};
 use crate::wire::message::StreamMessage;
@@ -178,60 +175,6 @@ impl Transport {
         }
     }
 
-    /// Refuses a stream of unknown wire format, in the format that all peers support.
-    #[must_use]
-    pub(crate) fn refuse_stream(
-        &mut self,
-        id: StreamId,
-        fault: Fault,
-        sealed: bool,
-        cx: &mut Cx,
-    ) -> Option<Closed> {
-        self.refuse_stream_in(cx.params.wires.best(false), id, fault, sealed, cx)
-    }
-
-    /// Closes a stream after an invalid message. An inbound peer gets the reason if its operator
-    /// can act on it.
-    #[must_use]
-    pub(crate) fn refuse_stream_in(
-        &mut self,
-        wire: Wire,
-        id: StreamId,
-        fault: Fault,
-        sealed: bool,
-        cx: &mut Cx,
-    ) -> Option<Closed> {
-        let stream = self.streams.get(id)?;
-        let inbound = stream.role == Role::Inbound;
-        let peer = stream.peer;
-        if fault == StreamFailure::Undecryptable {
-            self.envelope.not_decrypted(peer, cx);
-        }
-        let reason = match fault {
-            StreamFailure::Undecryptable => Some("cannot decrypt: no key in common"),
-            StreamFailure::Incompatible => Some("incompatible protocol versions"),
-            StreamFailure::NotAdmitted => Some(BANNED),
-            StreamFailure::QueueFull => Some(QUEUE_FULL),
-            StreamFailure::MemberGone => Some(DEPARTING),
-            StreamFailure::OtherCluster => Some(OTHER_CLUSTER),
-            StreamFailure::Declined => Some("the sender or receiver of the message is unknown"),
-            _ => None,
-        };
-        match reason.filter(|_| inbound) {
-            Some(reason) => {
-                count_fault(fault, cx);
-                cx.push(Output::WriteRefusal {
-                    id,
-                    reason,
-                    wire,
-                    sealed,
-                });
-                self.close_stream(id, Ok(()), cx)
-            }
-            None => self.fail_stream(id, fault, cx),
-        }
-    }
-
     #[must_use]
     pub(crate) fn fail_stream(
         &mut self,
@@ -276,41 +219,6 @@ impl Transport {
         }
         Some(Closed { role, peer, result })
     }
-
-    /// Closes a stream that the peer refused, and reports its reason.
-    #[must_use]
-    pub(crate) fn on_refusal(
-        &mut self,
-        id: StreamId,
-        peer: SocketAddr,
-        reason: &str,
-        cx: &mut Cx,
-    ) -> Option<Closed> {
-        let reason = shortened(reason);
-        let fault = classify_refusal(reason);
-        let reason = reason.into();
-        cx.event(Event::Declined { peer, reason });
-        self.fail_stream(id, fault, cx)
-    }
-}
-
-/// Maps a peer's reason for a refusal to a failure. All releases and HashiCorp Serf mention
-/// encryption in the same words.
-fn classify_refusal(reason: &str) -> Fault {
-    let mentions = |word| reason.contains(word);
-    if reason.starts_with(NOT_ADMITTED) {
-        StreamFailure::NotAdmitted
-    } else if reason == OTHER_CLUSTER {
-        StreamFailure::OtherCluster
-    } else if reason == QUEUE_FULL {
-        StreamFailure::QueueFull
-    } else if reason == DEPARTING {
-        StreamFailure::MemberGone
-    } else if ["encrypt", "decrypt", "Encrypt"].into_iter().any(mentions) {
-        StreamFailure::Undecryptable
-    } else {
-        StreamFailure::Declined
-    }
 }
 
 /// Decodes a stream message. Also returns the wire format for the response.
@@ -339,7 +247,7 @@ pub(crate) fn decode<'a>(
     (wire, message)
 }
 
-fn count_fault(fault: Fault, cx: &mut Cx) {
+pub(super) fn count_fault(fault: Fault, cx: &mut Cx) {
     let counter = match fault {
         StreamFailure::TimedOut => &mut cx.counters.timed_out_streams,
         StreamFailure::Incompatible => &mut cx.counters.refused_incompatible,
@@ -366,18 +274,3 @@ fn may_redial(result: Result<(), Fault>, opened: Instant, cx: &Cx) -> bool {
     let rejected = matches!(result, Err(Fault::Reset | Fault::Protocol));
     rejected && is_prompt && cx.params.wires == Wires::Auto && cx.phase != Phase::Stopped
 }
-
-/// The prefix of a refusal by the admission rule.
-pub(crate) const NOT_ADMITTED: &str = "not admitted: ";
-
-/// The refusal sent to a banned node that connects.
-pub(crate) const BANNED: &str = "not admitted: this node is banned from the cluster";
-
-/// The refusal on a stream that stands for [`StreamFailure::QueueFull`].
-pub(crate) const QUEUE_FULL: &str = "the message queue is full";
-
-/// The refusal of a request that stands for [`StreamFailure::MemberGone`].
-const DEPARTING: &str = "this node is leaving the cluster";
-
-/// The refusal that stands for [`StreamFailure::OtherCluster`].
-const OTHER_CLUSTER: &str = "this node belongs to another cluster: its label or its members differ";

@@ -10,6 +10,9 @@ use crate::wire::memberlist::{self, Compressor};
 use crate::wire::message::StreamMessage;
 use crate::wire::{Wire, native};
 
+/// An upper bound on what a stream's frame adds to the payload.
+pub(crate) const FRAME_OVERHEAD: usize = 1024;
+
 impl Transport {
     pub(crate) fn write_message(
         &mut self,
@@ -18,6 +21,11 @@ impl Transport {
         message: &StreamMessage<'_>,
         cx: &mut Cx,
     ) -> Action {
+        if let StreamMessage::Direct(direct) | StreamMessage::Call(direct, _) = message {
+            // The fields after the payload would otherwise move it to a larger buffer.
+            buf.reserve(direct.payload.len() + FRAME_OVERHEAD);
+            self.streams.on_written(to.id, direct.payload.len(), cx);
+        }
         let start = buf.len();
         match to.wire {
             Wire::Native => native::write_stream_message(buf, message),
@@ -30,8 +38,20 @@ impl Transport {
         self.write_stream(to, buf, start, cx)
     }
 
+    /// Returns the action that writes the push/pull at `start`, and gives its stream the time to carry it.
+    pub(crate) fn write_sync(
+        &mut self,
+        to: StreamWrite,
+        buf: &mut Vec<u8>,
+        start: usize,
+        cx: &mut Cx,
+    ) -> Action {
+        self.streams.on_written(to.id, buf.len() - start, cx);
+        self.write_stream(to, buf, start, cx)
+    }
+
     /// Wraps the frame at `start` in its envelope, and returns the action that writes it.
-    pub(crate) fn write_stream(
+    fn write_stream(
         &mut self,
         to: StreamWrite,
         buf: &mut Vec<u8>,

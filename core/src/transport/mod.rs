@@ -5,6 +5,7 @@
 //! - `receive`: accepting and counting datagrams
 //! - `writer`: filling packets
 //! - `streams`, `exchange`: the open streams, and the life cycle of each
+//! - `refusal`: the reasons for which a stream is refused
 //! - `kept`: idle streams between two direct messages
 //! - `tunnels`: streams that carry datagrams
 //! - `frame`: writing messages to streams
@@ -15,6 +16,7 @@ pub(crate) mod frame;
 pub(crate) mod kept;
 mod peer_keys;
 mod receive;
+pub(crate) mod refusal;
 pub(crate) mod streams;
 mod tunnels;
 pub(crate) mod writer;
@@ -27,6 +29,7 @@ use self::envelope::Envelope;
 use self::kept::Kept;
 use self::streams::Streams;
 use self::tunnels::Tunnels;
+use crate::context::Cx;
 use crate::rng::Rng;
 use crate::wire::label::Label;
 use crate::wire::memberlist::{Compressor, Unpacker};
@@ -64,5 +67,12 @@ impl Transport {
             unpacker: Unpacker::new(),
             compressor: Compressor::new(),
         }
+    }
+
+    /// Closes all connections, because the node stops.
+    pub(crate) fn close_all(&mut self, cx: &mut Cx) {
+        self.streams.abandon_all(cx);
+        self.close_tunnels(cx);
+        self.kept.close_all(cx);
     }
 }

@@ -241,7 +241,7 @@ impl Streams {
 
     /// Leaves time for a request of `len` bytes. Only the peer sees its progress, and closes
     /// the stream if that is too slow.
-    pub(crate) fn on_written(&mut self, id: StreamId, len: usize, cx: &mut Cx) {
+    pub(super) fn on_written(&mut self, id: StreamId, len: usize, cx: &mut Cx) {
         if let Some(stream) = self.get(id) {
             let needed = cx.now + transfer_time(len) + cx.params.stream_timeout / 2;
             self.set_deadline(id, stream.deadline.max(needed), cx);

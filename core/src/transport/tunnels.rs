@@ -301,7 +301,7 @@ impl Transport {
         }
     }
 
-    pub(crate) fn close_tunnels(&mut self, cx: &mut Cx) {
+    pub(super) fn close_tunnels(&mut self, cx: &mut Cx) {
         for id in mem::take(&mut self.tunnels).into_keys() {
             close(id, cx);
         }

@@ -5,7 +5,6 @@ use alloc::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::transport::streams::Purpose;
 use crate::wire::Wire;
 use crate::wire::message::{self, Alive, Message, SerfMessage};
 use crate::wire::native::{PacketWriter, read_packet};
@@ -452,7 +451,7 @@ fn a_join_without_replay_skips_the_past_even_if_the_peer_dials_first() {
     cluster.send(0, "past");
     cluster.run(SECOND);
     let now = cluster.now;
-    cluster.nodes[0].exchange(Purpose::Periodic, (addr(2), Wire::Native));
+    cluster.nodes[0].dialler().exchange(addr(2), Wire::Native);
     cluster.nodes[2]
         .join(&[addr(0)], now)
         .expect("it is accepted");

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::snapshot::{Record, State};
-use crate::transport::streams::Purpose;
 use crate::{Seeds, Wire};
 
 /// The time between a node's turns to redial, in a small cluster.
@@ -207,7 +206,7 @@ fn a_reused_address_does_not_merge_two_clusters() {
             Node::new(identity, params, [9; 32], cluster.now).unwrap(),
         );
         cluster.join_seeds(0, &[4]);
-        cluster.nodes[1].exchange(Purpose::Periodic, (addr(0), Wire::Native));
+        cluster.nodes[1].dialler().exchange(addr(0), Wire::Native);
         for run in 2..12 {
             cluster.start(3, node(3, config.clone(), run, cluster.now));
             cluster.nodes[3]
