@@ -127,7 +127,8 @@ impl Members {
         self.admission.get_or_insert_default();
     }
 
-    /// Returns the name of a newcomer that may be added at once. With an admission rule, it asks the application instead.
+    /// Returns the name of a newcomer that may be added at once. With an admission rule, it asks the application
+    /// instead.
     pub(crate) fn screen(
         &mut self,
         alive: &Alive<'_>,

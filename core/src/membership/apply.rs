@@ -1,12 +1,13 @@
 //! Applies announcements (wire-protocol reference, section 6.2).
 
+use alloc::sync::Arc;
 use core::net::SocketAddr;
 
 use super::table::record::{Record, State};
 use super::{Change, Members, Transition};
 use crate::context::Cx;
 use crate::event::{Cause, Exclusion};
-use crate::member::{Name, Slot, Status, Versions};
+use crate::member::{Name, Profile, Slot, Status, Versions};
 use crate::tags::META_LIMIT;
 use crate::wire::message::Alive;
 use crate::wire::run_id;
@@ -159,6 +160,19 @@ impl Members {
             updated: true,
             cause: Cause::Announced,
         }
+    }
+
+    /// Adds a live member at incarnation 1, without gossip or an event. Returns `false` if it is known or the table
+    /// is full.
+    pub(crate) fn insert_alive(&mut self, profile: Profile, cx: &Cx) -> bool {
+        let has_room = self.table.len() < cx.params.max_members as usize;
+        if !has_room || self.named((&profile.name).into()).is_some() {
+            return false;
+        }
+        // Clones share the index of names, so it can be half empty, which shortens their lookups.
+        self.reserve(self.table.len());
+        self.insert(Record::new(Arc::new(profile), 1, State::Alive));
+        true
     }
 
     /// Handles an announcement with this node's name.

@@ -218,10 +218,6 @@ impl Members {
         self.table.get(slot)
     }
 
-    pub(crate) fn own(&self, cx: &Cx) -> &Record {
-        self.get(cx.me).expect("a node never forgets itself")
-    }
-
     /// Returns `true` if a member other than this node is live.
     pub(crate) fn has_live_peer(&self, cx: &Cx) -> bool {
         let own = self.get(cx.me).filter(|own| own.state().is_live());
@@ -273,18 +269,6 @@ impl Members {
     /// Adds a member without gossip or an event.
     pub(crate) fn insert(&mut self, record: Record) -> Slot {
         self.table.insert(record)
-    }
-
-    /// Adds a live member at incarnation 1, likewise. Returns `false` if it is known or the table is full.
-    pub(crate) fn insert_alive(&mut self, profile: Profile, cx: &Cx) -> bool {
-        let has_room = self.table.len() < cx.params.max_members as usize;
-        if !has_room || self.named((&profile.name).into()).is_some() {
-            return false;
-        }
-        // Clones share the index of names, so it can be half empty, which shortens their lookups.
-        self.reserve(self.table.len());
-        self.insert(Record::new(Arc::new(profile), 1, State::Alive));
-        true
     }
 
     /// Applies a transition. Nothing else changes a member's state, incarnation or intent.

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::table::record::State;
+use super::table::record::{Record, State};
 use super::{Members, Transition};
 use crate::context::Cx;
 use crate::error::CommandError;
@@ -14,6 +14,10 @@ use crate::wire::message::{Message, RawName};
 use crate::wire::remove_batches;
 
 impl Members {
+    pub(crate) fn own(&self, cx: &Cx) -> &Record {
+        self.get(cx.me).expect("a node never forgets itself")
+    }
+
     /// Changes the metadata of a node that has not announced itself yet.
     pub(crate) fn edit_metadata(&mut self, edit: impl FnOnce(&mut Vec<u8>), cx: &mut Cx) {
         let own = &self.own(cx).profile;

@@ -241,8 +241,8 @@ impl Node {
     }
 
     /// Stops or resumes accepting direct messages and requests. Pause while the application has no room for
-    /// more. A request then fails at once with [`StreamFailure::QueueFull`](crate::StreamFailure::QueueFull), and a message
-    /// after one more attempt.
+    /// more. A request then fails at once with [`StreamFailure::QueueFull`](crate::StreamFailure::QueueFull), and a
+    /// message after one more attempt.
     pub fn pause_messages(&mut self, paused: bool) {
         if self.direct.paused != paused {
             self.tape.input(None, || Input::PauseMessages(paused));

@@ -1,7 +1,7 @@
 //! The steps of merging a peer's push/pull (wire-protocol reference, section 6.5).
 //!
-//! The node takes them in the order of this file. Between them it applies the peer's members, clocks and intents, because
-//! those concern other parts.
+//! The node takes them in the order of this file. Between them it applies the peer's members, clocks and intents,
+//! because those concern other parts.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
