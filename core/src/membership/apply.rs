@@ -1,12 +1,13 @@
 //! Applies announcements (wire-protocol reference, section 6.2).
 
+use alloc::sync::Arc;
 use core::net::SocketAddr;
 
 use super::table::record::{Record, State};
 use super::{Change, Members, Transition};
 use crate::context::Cx;
 use crate::event::{Cause, Exclusion};
-use crate::member::{Name, Slot, Status, Versions};
+use crate::member::{Name, Profile, Slot, Status, Versions};
 use crate::tags::META_LIMIT;
 use crate::wire::message::Alive;
 use crate::wire::run_id;
@@ -113,7 +114,7 @@ impl Members {
             return Change::None;
         }
         if is_own {
-            return self.refute(incarnation, None, cx);
+            return self.refute(State::Alive, incarnation, None, cx);
         }
         let before = record.state();
         self.mark_alive(slot, before, incarnation, cx);
@@ -133,7 +134,7 @@ impl Members {
     }
 
     /// Validates a newcomer and returns its name. A rejection is counted.
-    pub(crate) fn admissible(&mut self, alive: &Alive<'_>, cx: &mut Cx) -> Option<Name> {
+    pub(super) fn admissible(&mut self, alive: &Alive<'_>, cx: &mut Cx) -> Option<Name> {
         match Name::try_from(alive.name) {
             Ok(name) => self.is_plausible(alive, 0, cx).then_some(name),
             Err(invalid) => {
@@ -161,6 +162,19 @@ impl Members {
         }
     }
 
+    /// Adds a live member at incarnation 1, without gossip or an event. Returns `false` if it is known or the table
+    /// is full.
+    pub(crate) fn insert_alive(&mut self, profile: Profile, cx: &Cx) -> bool {
+        let has_room = self.table.len() < cx.params.max_members as usize;
+        if !has_room || self.named((&profile.name).into()).is_some() {
+            return false;
+        }
+        // Clones share the index of names, so it can be half empty, which shortens their lookups.
+        self.reserve(self.table.len());
+        self.insert(Record::new(Arc::new(profile), 1, State::Alive));
+        true
+    }
+
     /// Handles an announcement with this node's name.
     fn on_alive_about_self(&mut self, alive: &Alive<'_>, moved: bool, cx: &mut Cx) -> Change {
         let Some(record) = self.table.get(cx.me).filter(|_| cx.is_running()) else {
@@ -183,7 +197,14 @@ impl Members {
             return Change::None;
         }
         // The announcement is most likely from an earlier run of this node.
-        self.refute(alive.incarnation, None, cx)
+        self.refute(State::Alive, alive.incarnation, None, cx)
+    }
+
+    /// Returns `true` if a probe should test whether a member whose name is claimed is still at its address. One
+    /// that was a suspect before the claim has been probed already.
+    pub(crate) fn is_holder_untested(&self, slot: Slot, cx: &Cx) -> bool {
+        let is_live = self.get(slot).is_some_and(|it| it.state().is_live());
+        is_live && self.table.age(slot, cx.now).is_zero()
     }
 
     /// Notes that a member has answered a probe at its address, so it has not moved.
@@ -192,12 +213,18 @@ impl Members {
         self.table.dismiss_claim(slot);
     }
 
-    /// Announces this node with an incarnation above `claimed`.
-    pub(super) fn refute(&mut self, claimed: u32, accuser: Option<Name>, cx: &mut Cx) -> Change {
+    /// Announces this node with an incarnation above that of an update that lists it as `claimed`.
+    pub(super) fn refute(
+        &mut self,
+        claimed: State,
+        incarnation: u32,
+        accuser: Option<Name>,
+        cx: &mut Cx,
+    ) -> Change {
         let known = self.table.get(cx.me).map_or(0, |own| own.incarnation);
-        let incarnation = known.max(claimed).saturating_add(1);
+        let incarnation = known.max(incarnation).saturating_add(1);
         self.transition(cx.me, Transition::Alive { incarnation }, cx);
-        Change::RefutedHere { accuser }
+        Change::RefutedHere { claimed, accuser }
     }
 
     /// Returns `true` if an announcement is plausible, and counts it otherwise.

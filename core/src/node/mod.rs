@@ -11,13 +11,12 @@
 //!   reads it; `journal` records and replays, and `simulation` serves the simulator
 //! - the dispatch: `receive` of datagrams, `streams` of streams, `replication` of the payloads of links, `tick` of
 //!   timers, and `output` of pending outputs
-//! - membership, which reaches every part: `updates` applies what arrives, `merge` a push/pull, and `changed` the
-//!   consequences
+//! - the inputs that reach many parts: `members` for a member's update, and `merge` for a peer's state
 
-mod changed;
 mod commands;
 mod journal;
 mod lifecycle;
+mod members;
 mod merge;
 mod messages;
 mod output;
@@ -28,12 +27,9 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod tick;
-mod updates;
 mod view;
 
-use alloc::boxed::Box;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::time::Duration;
 
 use serf_derive::Saved;
@@ -41,7 +37,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::batch::Batcher;
 use crate::broadcast::Broadcast;
-use crate::clock::LamportClock;
 use crate::config::{Identity, Params};
 use crate::context::Cx;
 use crate::context::timers::Timer;
@@ -57,8 +52,6 @@ use crate::leave::Leave;
 use crate::legacy::Legacy;
 use crate::member::{Profile, release};
 use crate::membership::Members;
-use crate::membership::admission::Admission;
-use crate::membership::bans::Bans;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::Table;
 use crate::membership::table::record::{Record, State};
@@ -91,9 +84,6 @@ pub struct Node {
     #[saved(skip)]
     tape: Tape,
     states: States,
-    /// `None` if there is no admission rule.
-    admission: Option<Box<Admission>>,
-    bans: Bans,
     paths: Paths,
     cx: Cx,
     detector: Detector,
@@ -101,8 +91,6 @@ pub struct Node {
     transport: Transport,
     gossip: Gossip,
     coordinates: Coordinates,
-    /// The Lamport clock of joins and leaves.
-    member_clock: LamportClock,
     events: Events,
     queries: Queries,
     repair: Repair,
@@ -239,7 +227,6 @@ impl Node {
             transport: Transport::new(label, Rng::new(seed, Purpose::Nonce)),
             gossip: Gossip::new(gossip, seed),
             coordinates: Coordinates::new(&cx.params, seed),
-            member_clock: LamportClock::new(),
             events: Events::new(&cx.params),
             queries: Queries::new(&cx.params, seed),
             repair: Repair::default(),
@@ -248,8 +235,6 @@ impl Node {
             push_pull: PushPull::new(&cx.params, seed, redial),
             direct,
             batcher: Batcher::default(),
-            admission: None,
-            bans: Bans::default(),
             paths: Paths::default(),
             leave: None,
             states: States::default(),
@@ -276,7 +261,8 @@ impl Node {
     fn set_run_id(&mut self, id: u32) {
         self.tape.input(None, || Input::WithRunId(id));
         self.cx.run_id = Some(id);
-        self.edit_metadata(|meta| append_run_id(meta, id));
+        self.members
+            .edit_metadata(|meta| append_run_id(meta, id), &mut self.cx);
     }
 
     /// Advertises the version of this crate, which peers read with [`Member::release`](crate::Member::release).
@@ -290,20 +276,8 @@ impl Node {
     fn set_release(&mut self, number: release::Release) {
         self.tape.input(None, || Input::WithRelease(number));
         self.cx.release = Some(number);
-        self.edit_metadata(|meta| release::append(meta, Some(number)));
-    }
-
-    /// Changes the metadata of a node that has not announced itself yet.
-    fn edit_metadata(&mut self, edit: impl FnOnce(&mut Vec<u8>)) {
-        let own = &self.own_record().profile;
-        let mut meta = own.meta().to_vec();
-        edit(&mut meta);
-        let profile = Profile::new(own.name.clone(), own.addr, own.versions, &meta);
-        self.members.set_own_profile(profile, &self.cx);
-        // Replaces the node's own join event, which has the old metadata.
-        if self.cx.outbox.pop().is_some() {
-            self.report(self.cx.me, MemberEventKind::Join, Cause::Announced);
-        }
+        self.members
+            .edit_metadata(|meta| release::append(meta, Some(number)), &mut self.cx);
     }
 
     /// Records an input in the journal, and advances the clock to its time.
@@ -329,7 +303,6 @@ impl Node {
         Dialler {
             push_pull: &mut self.push_pull,
             members: &self.members,
-            admission: self.admission.as_deref(),
             batcher: &self.batcher,
             events: &mut self.events,
             streams: &mut self.transport.streams,
@@ -340,7 +313,7 @@ impl Node {
     /// Lends the three Lamport clocks.
     fn clocks(&mut self) -> LamportClocks<'_> {
         LamportClocks {
-            member_clock: &mut self.member_clock,
+            member_clock: &mut self.members.clock,
             events: &mut self.events,
             queries: &mut self.queries,
             cx: &mut self.cx,
@@ -352,9 +325,7 @@ impl Node {
     fn repair_handler(&mut self) -> RepairHandler<'_> {
         RepairHandler {
             repair: &mut self.repair,
-            members: &self.members,
-            admission: self.admission.as_deref_mut(),
-            member_clock: &mut self.member_clock,
+            members: &mut self.members,
             query_clock: &mut self.queries.clock,
             events: &mut self.events,
             states: &mut self.states,
@@ -377,7 +348,6 @@ impl Node {
             events: &mut self.events,
             states: &mut self.states,
             members: &self.members,
-            bans: &self.bans,
             envelope: &self.transport.envelope,
             rng: &mut self.queries.rng,
             cx: &mut self.cx,

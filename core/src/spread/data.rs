@@ -11,7 +11,9 @@ use crate::kv::StateUpdate;
 use crate::kv::data::{StateScope, StateWrites};
 use crate::legacy::Gateway;
 use crate::limits::user_event_fits;
-use crate::wire::message::{self, Message, Payload, Sender, SerfMessage, StateDelta};
+use crate::wire::message::{
+    self, ChainedEvent, Message, Payload, RawName, Sender, SerfMessage, StateDelta,
+};
 
 impl Spreader<'_> {
     /// Delivers an event of this node's application, and broadcasts it.
@@ -35,7 +37,7 @@ impl Spreader<'_> {
                 self.send_to_all(&Payload::Event(chained, sender));
                 self.deliver_events();
             } else {
-                self.events.deliver_events(self.bans, self.cx);
+                self.events.deliver_events(&self.members.bans, self.cx);
             }
         }
     }
@@ -59,9 +61,23 @@ impl Spreader<'_> {
         Gateway::schedule_sync(self.cx);
     }
 
+    /// Logs an event from the tree, and delivers those that are now in order.
+    pub(crate) fn on_tree_event(&mut self, chained: &ChainedEvent<'_>, sender: Sender<'_>) {
+        self.events
+            .on_chained_event(chained, sender, Some(0), self.cx);
+        self.deliver_events();
+    }
+
+    /// Delivers an event without an origin that has come down the tree, because it was too large for gossip.
+    pub(crate) fn on_large_event(&mut self, event: message::UserEvent<'_>) {
+        if self.events.on_gossiped_event(&event, self.cx).is_some() {
+            self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event)));
+        }
+    }
+
     /// Delivers the events that the log has released.
     pub(crate) fn deliver_events(&mut self) {
-        for event in self.events.deliver_events(self.bans, self.cx) {
+        for event in self.events.deliver_events(&self.members.bans, self.cx) {
             self.forward_to_legacy(&Message::Serf(SerfMessage::UserEvent(event.message())));
         }
     }
@@ -127,6 +143,15 @@ impl Spreader<'_> {
                 update,
                 update.slot == self.cx.me || from_legacy && legacy_owner,
             );
+        }
+    }
+
+    /// Applies writes to the cluster's keys, unless their sender still needs admission.
+    pub(crate) fn on_cluster_keys(&mut self, changes: &[u8], from: Option<RawName<'_>>) {
+        if from.is_none_or(|from| self.members.is_admitted(from)) {
+            self.states
+                .apply_cluster(changes, from, self.members, self.cx);
+            self.flush_state();
         }
     }
 
