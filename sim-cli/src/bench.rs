@@ -9,6 +9,7 @@ mod lifeguard;
 mod load;
 mod membership;
 mod repair;
+mod withheld;
 
 use serde::Serialize;
 use serde_json::json;
@@ -16,8 +17,10 @@ use serf_core::sorted::SortedMap;
 use serf_sim::scenario::{Cluster, Report, quantile};
 use serf_sim_report::table::percentile;
 use serf_sim_report::table::{TOO_FEW, counted, seconds, table};
+use serf_sim_report::withheld::{WITHHELD, Withheld, legend};
 use serf_sim_report::{Samples, distributions};
 
+use self::withheld::{NOT_PLOTTED, remarks};
 use crate::arguments::{bench_seeds, count, jobs, pair, pairs_text};
 use crate::gate::{self, Gate, Subject};
 use crate::pool::{Limits, run_all};
@@ -174,6 +177,9 @@ struct Row {
     percentiles: SortedMap<&'static str, f64>,
     seconds: Vec<f64>,
     failed: usize,
+    /// Whether only JSON has the times.
+    #[serde(skip)]
+    is_withheld: bool,
 }
 
 impl Row {
@@ -182,6 +188,7 @@ impl Row {
         beside: Option<String>,
         (what, samples): Measurement,
         reports: &[Report],
+        withheld: &Withheld,
     ) -> Self {
         let mut seconds: Vec<f64> = reports.iter().flat_map(samples).copied().collect();
         seconds.sort_by(f64::total_cmp);
@@ -193,6 +200,15 @@ impl Row {
             percentiles: PERCENTILES.iter().filter_map(named).collect(),
             seconds,
             failed: reports.iter().filter(|it| it.failure.is_some()).count(),
+            is_withheld: what == HEALED.0 && withheld.has_healing(),
+        }
+    }
+
+    /// Returns the samples for a plot.
+    fn shown(&self) -> &[f64] {
+        match self.is_withheld {
+            true => &[],
+            false => &self.seconds,
         }
     }
 
@@ -203,6 +219,9 @@ impl Row {
             0 => what,
             failed => format!("{what} ({} FAILED)", counted(failed, "seed")),
         };
+        if self.is_withheld {
+            return vec![what, self.nodes.to_string(), WITHHELD.to_owned()];
+        }
         let mut line = vec![what, self.nodes.to_string(), self.seconds.len().to_string()];
         line.extend(PERCENTILES.map(|(_, share)| seconds(percentile(&self.seconds, share))));
         line
@@ -308,14 +327,22 @@ fn times(
         let limits = Limits::new(args.jobs, None);
         let job = |seed| Ok((scenario.clone(), seed));
         let mut reports = Vec::new();
-        let all = run_all(seeds, limits, job, |_, _, report| {
+        let withheld = Withheld::of(&scenario.model());
+        let all = run_all(seeds, limits, job, |_, _, mut report| {
+            args.excuse_healing(&withheld, &mut report);
             findings.check(&case, &report);
             reports.push(report);
         })?;
         for &measurement in measurements.iter().filter(|_| !reports.is_empty()) {
             findings.measure_medians(&case, measurement, &reports);
             let nodes = scenario.cluster.nodes;
-            rows.push(Row::of(nodes, beside.clone(), measurement, &reports));
+            rows.push(Row::of(
+                nodes,
+                beside.clone(),
+                measurement,
+                &reports,
+                &withheld,
+            ));
         }
         if !all {
             findings.stop_early();
@@ -340,7 +367,11 @@ pub(crate) fn check_nodes(count: usize) -> Result<(), BadInput> {
 }
 
 fn percentiles(rows: &[Row]) -> String {
-    format!("{}{TOO_FEW}\n", table(HEADS, rows.iter().map(Row::cells)))
+    let legend = legend(rows.iter().any(|row| row.is_withheld));
+    format!(
+        "{}{TOO_FEW}\n{legend}",
+        table(HEADS, rows.iter().map(Row::cells))
+    )
 }
 
 /// Strips the table prefix from a `KEY=VALUE` setting, to fit a chart label.
@@ -357,11 +388,11 @@ fn plot(rows: &[Row]) -> String {
             Some(set) => format!("{}, {}", row.nodes, short(set)),
             None => format!("{} nodes", row.nodes),
         };
-        let line = (name, row.seconds.as_slice());
+        let line = (name, row.shown());
         match charts.iter_mut().find(|(what, _)| *what == row.what) {
             Some((_, lines)) => lines.push(line),
             None => charts.push((row.what, vec![line])),
         }
     }
-    distributions("serf-sim bench", &charts)
+    distributions("serf-sim bench", &charts, &remarks(rows))
 }

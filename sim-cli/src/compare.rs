@@ -6,6 +6,7 @@ use serde::Serialize;
 use serf_core::sorted::SortedSet;
 use serf_sim::scenario::{Report, TAIL};
 use serf_sim_report::table::{TOO_FEW, heading, optional, table};
+use serf_sim_report::withheld::{WITHHELD, Withheld, legend};
 
 use crate::arguments::{jobs, pair};
 use crate::distribution::{Distribution, Numbers, share};
@@ -98,6 +99,8 @@ pub(crate) fn compare(args: &Args) -> Result<Verdict, BadInput> {
         if !is_gated {
             outln!("A change can be chance, and fails nothing. --tolerance 10% judges it.");
         }
+        let has_model = a.numbers.withheld().any() || b.numbers.withheld().any();
+        out!("{}", legend(has_model));
     }
     for failure in cases[..2].iter().filter_map(Case::message) {
         errln!("{failure}");
@@ -124,10 +127,22 @@ fn rows(a: &Side, b: &Side) -> Vec<Vec<String>> {
         all.find(|(other, _)| *other == name).map(|it| it.1.clone())
     };
     for name in names {
-        let one = find(&left, name).unwrap_or_default();
-        let other = find(&right, name).unwrap_or_default();
+        let is_withheld = [a, b].map(|side| side.numbers.withheld().has(name));
+        let one = find(&left, name)
+            .filter(|_| !is_withheld[0])
+            .unwrap_or_default();
+        let other = find(&right, name)
+            .filter(|_| !is_withheld[1])
+            .unwrap_or_default();
         let (one, other) = ((&one, a.numbers.seeds), (&other, b.numbers.seeds));
-        rows.extend(about(&heading(name), one, other));
+        for mut row in about(&heading(name), one, other) {
+            for (cell, is_withheld) in row[1..].iter_mut().zip(is_withheld) {
+                if is_withheld {
+                    WITHHELD.clone_into(cell);
+                }
+            }
+            rows.push(row);
+        }
     }
     if a.means.is_some() || b.means.is_some() {
         let (one, other) = (a.means(), b.means());
@@ -236,8 +251,9 @@ struct Side {
 }
 
 impl Side {
-    fn add(&mut self, report: &Report) {
+    fn add(&mut self, report: &Report, withheld: Withheld) {
         self.numbers.add(report);
+        self.numbers.withhold(withheld);
         self.runs += 1;
         self.failed += u64::from(report.failure.is_some());
         self.incomplete |= report.stopped;
@@ -287,7 +303,7 @@ impl Given {
     fn side(self, args: &Args) -> Result<Side, BadInput> {
         let mut side = Side::default();
         match self {
-            Self::Result(Stored::Run(report)) => side.add(&report),
+            Self::Result(Stored::Run(report, withheld)) => side.add(&report, withheld),
             Self::Result(Stored::Sweep(results)) => side = Side::of_sweep(*results),
             Self::Runs(scenarios, arguments) => {
                 let seeds = &args.seeds;
@@ -297,7 +313,7 @@ impl Given {
                     if let Some(failed) = Failed::of(trial, &report, &arguments) {
                         failed.announce();
                     }
-                    side.add(&report);
+                    side.add(&report, Withheld::of(&trial.model()));
                 })?;
                 if !all {
                     errln!("stopped early: {} of {} seeds run", side.runs, seeds.len());

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::SharedSort;
+use serf_core::sorted::{SharedSort, SortedSet};
 use serf_sim::scenario::{Report, TAIL, quantile};
 use serf_sim_report::table::{rank, resolves};
+use serf_sim_report::withheld::Withheld;
 
 /// A count that a report has only if it is not zero.
 const REFUSED: &str = "events refused";
@@ -178,9 +179,21 @@ pub(crate) struct Numbers {
     tails: BTreeMap<String, Distribution>,
     /// The count of each fault per seed, omitting seeds without that fault.
     faults: BTreeMap<String, Distribution>,
+    /// The statistics that tables withhold, because the model of HashiCorp's agent cannot predict them.
+    #[serde(default, skip_serializing_if = "SortedSet::is_empty")]
+    withheld: SortedSet<String>,
 }
 
 impl Numbers {
+    /// Records what is withheld of a run. That applies to the statistics of all runs.
+    pub(crate) fn withhold(&mut self, withheld: Withheld) {
+        self.withheld.extend(withheld.0);
+    }
+
+    pub(crate) fn withheld(&self) -> Withheld {
+        Withheld(self.withheld.iter().cloned().collect())
+    }
+
     pub(crate) fn add(&mut self, report: &Report) {
         self.seeds += 1;
         for (name, number) in report.totals() {
@@ -207,6 +220,7 @@ impl Numbers {
 
     pub(crate) fn merge(&mut self, other: Self) {
         self.seeds += other.seeds;
+        self.withheld.extend(other.withheld);
         for (name, more) in other.of {
             self.of.entry(name).or_default().merge(more);
         }

@@ -5,6 +5,7 @@ use serf_sim::check::Check;
 use serf_sim::chronicle::{Chain, Chronicle};
 use serf_sim::scenario::model::{Impact, Side};
 use serf_sim::scenario::{Report, Trial};
+use serf_sim_report::withheld::Withheld;
 use serf_sim_report::{Page, sides};
 
 use crate::failure::Failed;
@@ -61,7 +62,8 @@ impl Evidence {
     ) -> Page<'a> {
         let mut page = Page::new(name, scenario, report, self.chronicle.as_ref(), repeat);
         page.chain = self.chain.as_ref();
-        page.sections.push(sides::html(&self.sides));
+        let withheld = Withheld::of(&scenario.model());
+        page.sections.push(sides::html(&self.sides, &withheld));
         let touching = self.chain.as_ref().map(|chain| chain.faults.clone());
         if let Some(faults) = self.causes.clone().or(touching) {
             page.blamed = faults;

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use serf_sim_report::withheld::Withheld;
+
 use crate::arguments::{jobs, shard, time};
 use crate::failure::{Failed, repeat};
 use crate::gate::Subject;
@@ -140,6 +142,7 @@ fn run_seeds(args: &Args, scenarios: &Scenarios, subject: Subject) -> Result<Res
             Some(failed) => failed.mention(),
             None => {}
         }
+        results.numbers.withhold(Withheld::of(&trial.model()));
         results.add(report, failed);
     })?;
     if !all {

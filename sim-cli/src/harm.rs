@@ -5,10 +5,12 @@ use serf_sim_report::table::{HARMS, heading, number};
 
 use crate::distribution::Numbers;
 
-/// Returns one line for each harm in any seed.
+/// Returns one line for each harm in any seed that is not withheld.
 pub(crate) fn of_sweep(numbers: &Numbers) -> Vec<String> {
     let all = numbers.seeds;
-    let counted = HARMS.iter().filter_map(|name| {
+    let withheld = numbers.withheld();
+    let shown = HARMS.iter().filter(|name| !withheld.has(name));
+    let counted = shown.filter_map(|name| {
         let of = numbers.get(name).filter(|it| it.seeds > 0)?;
         let name = heading(name);
         let most = number(of.quantile(1.0)?);
@@ -18,8 +20,8 @@ pub(crate) fn of_sweep(numbers: &Numbers) -> Vec<String> {
         ))
     });
     let agreed = numbers.get("converged after [s]").map_or(0, |it| it.seeds);
-    let disagreed =
-        (agreed < all).then(|| format!("{NO_AGREEMENT}, in {} of {all} seeds", all - agreed));
+    let disagreed = (agreed < all && !withheld.has_healing())
+        .then(|| format!("{NO_AGREEMENT}, in {} of {all} seeds", all - agreed));
     counted.chain(disagreed).collect()
 }
 

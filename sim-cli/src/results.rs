@@ -7,6 +7,7 @@ use serf_core::sorted::{SharedSort, SortedSet};
 use serf_sim::scenario::model::VERDICTS;
 use serf_sim::scenario::{Report, TAIL};
 use serf_sim_report::table::{TOO_FEW, counted, heading, optional, table};
+use serf_sim_report::withheld::{WITHHELD, Withheld, legend};
 
 use crate::coverage::Coverage;
 use crate::distribution::{Numbers, share};
@@ -234,7 +235,7 @@ impl Results {
             coverage.print();
         }
         if checks {
-            print_checks(&self.checks);
+            print_checks(&self.checks, &self.numbers.withheld());
         }
     }
 
@@ -258,7 +259,12 @@ impl Results {
             .into_iter()
             .chain(TAIL.map(|(name, _)| name));
         let mut rows = Vec::new();
+        let withheld = numbers.withheld();
         for (name, of) in numbers.named(numbers.fault_names()) {
+            if withheld.has(name) {
+                rows.push(vec![heading(name), WITHHELD.to_owned()]);
+                continue;
+            }
             let tail = of.resolved_tail().into_iter().map(optional);
             let start = [heading(name), share(of.seeds, numbers.seeds)];
             rows.push(start.into_iter().chain(tail).collect());
@@ -268,14 +274,17 @@ impl Results {
             counted(numbers.seeds, "seed")
         );
         outln!("{}{TOO_FEW}", table(head, rows));
+        out!("{}", legend(withheld.any()));
     }
 }
 
 /// Prints the counters of each check.
-pub(crate) fn print_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>) {
+pub(crate) fn print_checks(checks: &BTreeMap<String, BTreeMap<String, u64>>, withheld: &Withheld) {
     outln!("\ncheck counters:");
     for (check, tally) in checks {
-        let tally = tally.iter().map(|(what, n)| format!("{n} {what}"));
+        let tally = tally
+            .iter()
+            .map(|(what, n)| format!("{} {what}", withheld.cell(what, n.to_string())));
         let line = format!("  {check}: {}", tally.collect::<Vec<_>>().join(", "));
         outln!("{}", heading(&line));
     }

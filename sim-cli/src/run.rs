@@ -14,6 +14,7 @@ use serf_sim_report::sides;
 use serf_sim_report::table::{
     TOO_FEW, columns, heading, is_of_sides, number, optional, percentile, rank, seconds, table,
 };
+use serf_sim_report::withheld::{Withheld, required};
 
 use crate::arguments::{count, pair, pairs_text, seed};
 use crate::evidence::Evidence;
@@ -117,10 +118,11 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
             resources,
         ));
     } else {
-        summarize(&scenario, &report, took);
-        out!("{}", sides::text(&evidence.sides));
+        let withheld = Withheld::of(&scenario.model());
+        summarize(&scenario, &report, &withheld, took);
+        out!("{}", sides::text(&evidence.sides, &withheld));
         if let Some(beside) = &beside {
-            out!("\n{}", beside.table(&report));
+            out!("\n{}", beside.table(&report, &withheld));
         }
         for caveat in caveats(&scenario.model(), &report, beside.as_ref()) {
             outln!("\n{caveat}");
@@ -131,7 +133,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
             outln!("\nCPU time: {cpu}, peak memory: {memory} MiB");
         }
         if args.checks {
-            print_checks(&report.checks);
+            print_checks(&report.checks, &withheld);
         }
     }
     if let Some(failed) = evidence.failed(&scenario, &report, &args.source.arguments()) {
@@ -198,12 +200,12 @@ pub(crate) fn watched(scenario: &Trial, seed: u64, checks: Vec<Box<dyn Check>>) 
     ended
 }
 
-fn summarize(scenario: &Trial, report: &Report, took: f64) {
+fn summarize(scenario: &Trial, report: &Report, withheld: &Withheld, took: f64) {
     if !report.about.is_empty() {
         outln!("{}", report.about);
     }
     outln!("{}\n", heading(&report.to_string()));
-    out!("{}", harm::paragraph(&of_run(report)));
+    out!("{}", harm::paragraph(&of_run(report, withheld)));
     // The speed is not deterministic, so it is only shown on a terminal.
     if std::io::stderr().is_terminal() {
         let speed = report.simulated * report.nodes as f64 / took.max(1e-9);
@@ -211,7 +213,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
     }
     if !report.stopped {
         outln!("requirements and results:");
-        let required = scenario.required(report).into_iter();
+        let required = required(&scenario.model(), report).into_iter();
         let required = required.map(|it| format!("  {}: {}\n", heading(&it.what), it.found));
         outln!("{}", required.collect::<String>());
         let missed = scenario.missed(report);
@@ -224,7 +226,7 @@ fn summarize(scenario: &Trial, report: &Report, took: f64) {
     totals.shared_sort_by_key(|it| rank(it.0));
     let totals = totals
         .into_iter()
-        .map(|(name, value)| vec![heading(name), number(value)]);
+        .map(|(name, value)| vec![heading(name), withheld.cell(name, number(value))]);
     let faults = report.faults.iter();
     let faults = faults.map(|(name, count)| vec![name.clone(), count.to_string()]);
     out!("{}", columns(&totals.chain(faults).collect::<Vec<_>>()));

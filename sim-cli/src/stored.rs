@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serf_sim::scenario::model::Side;
 use serf_sim::scenario::{Report, Required, Trial};
+use serf_sim_report::withheld::Withheld;
 
 use crate::resources::Resources;
 use crate::results::{FORMAT, Results};
@@ -23,6 +24,9 @@ pub(crate) struct Run<'a> {
     /// Why the run was longer than `lasts`, if a fault made it so.
     #[serde(skip_serializing_if = "Option::is_none")]
     overrun: Option<String>,
+    /// The statistics that say nothing about real agents, because all nodes are the model of HashiCorp's.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    withheld: Vec<&'static str>,
     /// The figures of each side of the network faults.
     #[serde(skip_serializing_if = "<[Side]>::is_empty")]
     sides: &'a [Side],
@@ -50,6 +54,7 @@ impl<'a> Run<'a> {
             verdict: Verdict::of(report.failure.is_none()).label(),
             required: required.into_iter().map(pair).collect(),
             overrun: trial.overrun(),
+            withheld: trial.model().withheld(),
             sides,
             report,
             resources,
@@ -59,19 +64,21 @@ impl<'a> Run<'a> {
 
 /// The result of a run or a sweep.
 pub(crate) enum Stored {
-    Run(Box<Report>),
+    Run(Box<Report>, Withheld),
     Sweep(Box<Results>),
 }
 
 /// Reads the result of a run or of a sweep.
 pub(crate) fn any(path: &str) -> Result<Stored, BadInput> {
-    /// Only a sweep's result has this field.
     #[derive(Deserialize)]
     struct Kind {
+        /// Only a sweep's result has this field.
         wanted: Option<u64>,
+        #[serde(default)]
+        withheld: Vec<String>,
     }
     let by = "run --json` or `explore --json";
-    let (format, Kind { wanted }) = open(path, by)?;
+    let (format, Kind { wanted, withheld }) = open(path, by)?;
     if wanted.is_some() {
         return sweep(path).map(|it| Stored::Sweep(Box::new(it)));
     }
@@ -79,7 +86,7 @@ pub(crate) fn any(path: &str) -> Result<Stored, BadInput> {
     if format < 2 {
         rename_old_counts(&mut report.checks);
     }
-    Ok(Stored::Run(Box::new(report)))
+    Ok(Stored::Run(Box::new(report), Withheld(withheld)))
 }
 
 /// Reads the result of a sweep or of one shard.

@@ -6,6 +6,7 @@ use serde::Serialize;
 use serf_core::sorted::{SharedSort, SortedSet};
 use serf_sim::scenario::TAIL;
 use serf_sim_report::table::{PASSED, TOO_FEW, heading, is_named, optional, rank, table};
+use serf_sim_report::withheld::{WHY, WITHHELD, Withheld, legend};
 use serf_sim_report::{Variation, variations};
 
 use crate::arguments::{jobs, values};
@@ -77,6 +78,7 @@ pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
                 point.failed += 1;
             }
             point.numbers.add(&report);
+            point.numbers.withhold(Withheld::of(&trial.model()));
         },
     )?;
     if !all {
@@ -178,10 +180,24 @@ impl Point {
         of.tail()
     }
 
-    /// Returns those of its percentiles that the samples resolve.
+    /// Returns those of its percentiles that the samples resolve, or none if it is withheld.
     fn resolved_tail(&self, name: &str) -> Vec<Option<f64>> {
-        let of = self.named.get(name).cloned().unwrap_or_default();
-        of.resolved_tail()
+        let of = self.named.get(name).filter(|_| !self.withholds(name));
+        of.cloned().unwrap_or_default().resolved_tail()
+    }
+
+    fn withholds(&self, name: &str) -> bool {
+        self.numbers.withheld().has(name)
+    }
+
+    /// Returns the share of seeds in which a statistic occurred, followed by its `figures`.
+    fn cells(&self, name: &str, figures: Vec<Option<f64>>) -> Vec<String> {
+        if self.withholds(name) {
+            return vec![WITHHELD.to_owned()];
+        }
+        let mut cells = vec![share(self.seeds(name), self.numbers.seeds)];
+        cells.extend(figures.into_iter().map(optional));
+        cells
     }
 
     /// Returns the number of seeds in which a statistic occurred.
@@ -192,7 +208,9 @@ impl Point {
 
 /// Splits the statistics into those that vary between points and those that do not.
 fn differing<'a>(points: &[Point], names: &'a [String]) -> (Vec<&'a String>, Vec<&'a String>) {
-    let shown = |point: &Point, name: &str| (point.seeds(name), point.tail(name));
+    let shown = |point: &Point, name: &str| {
+        (!point.withholds(name)).then(|| (point.seeds(name), point.tail(name)))
+    };
     let first = |name: &str| points.first().map(|it| shown(it, name));
     let differs = |name: &&String| points.iter().any(|it| Some(shown(it, name)) != first(name));
     names.iter().partition(differs)
@@ -213,20 +231,22 @@ fn print(args: &Args, points: &[Point], names: &[String]) {
             .chain(["in seeds"])
             .chain(TAIL.map(|(label, _)| label));
         let rows = points.iter().map(|point| {
-            let seeds = share(point.seeds(name), point.numbers.seeds);
-            let values = point.values.iter().cloned().chain([seeds]);
-            Vec::from_iter(values.chain(point.resolved_tail(name).into_iter().map(optional)))
+            let cells = point.cells(name, point.resolved_tail(name));
+            [point.values.clone(), cells].concat()
         });
         out!("\n{}\n{}", heading(name), table(heads, rows));
     }
     outln!("{TOO_FEW}");
     if let (false, Some(point)) = (alike.is_empty(), points.first()) {
-        let most = |name: &str| optional(point.tail(name).pop().flatten());
-        let seeds = |name: &str| share(point.seeds(name), point.numbers.seeds);
-        let row = |name: &String| vec![heading(name), seeds(name), most(name)];
+        let row = |name: &String| {
+            let most = point.tail(name).pop().flatten();
+            [vec![heading(name)], point.cells(name, vec![most])].concat()
+        };
         let heads = ["the same with all values", "in seeds", "most"];
         out!("\n{}", table(heads, alike.into_iter().map(row)));
     }
+    let has_model = points.iter().any(|point| point.numbers.withheld().any());
+    out!("{}", legend(has_model));
 }
 
 /// The JSON output for one combination.
@@ -238,6 +258,9 @@ struct Stored<'a> {
     /// For each statistic, the number of seeds in which it occurred, and percentiles such as
     /// `99 %`.
     numbers: BTreeMap<&'a str, BTreeMap<&'static str, f64>>,
+    /// The statistics that say nothing about real agents, because all nodes are the model of HashiCorp's.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    withheld: Vec<String>,
     /// The command that runs the first seed.
     run: String,
 }
@@ -256,6 +279,7 @@ fn stored<'a>(args: &'a Args, points: &'a [Point], names: &'a [String]) -> Vec<S
             seeds: point.numbers.seeds,
             failed: point.failed,
             numbers: names.map(|name| (name, about(point, name))).collect(),
+            withheld: point.numbers.withheld().0,
             run: repeat(&point.arguments, args.seeds.seed(0)),
         }
     };
@@ -273,6 +297,10 @@ fn plot(args: &Args, points: &[Point], names: &[String]) -> String {
         for points in points.chunks(values.len()) {
             let pairs = others.iter().zip(&points[0].values);
             let pairs = pairs.map(|((key, _), value)| format!("{key}={value}"));
+            let mut notes = Vec::from_iter(pairs);
+            if points.iter().any(|point| point.withholds(name)) {
+                notes.push(format!("the model's value is {WHY}"));
+            }
             let tails: Vec<Vec<Option<f64>>> = points
                 .iter()
                 .map(|point| point.resolved_tail(name))
@@ -283,7 +311,7 @@ fn plot(args: &Args, points: &[Point], names: &[String]) -> String {
             });
             charts.push(Variation {
                 title: heading(name),
-                note: pairs.collect::<Vec<_>>().join(", "),
+                note: notes.join(", "),
                 key: key.clone(),
                 values: values.clone(),
                 lines: lines.collect(),

@@ -4,6 +4,7 @@ use serf_sim::scenario::model::Model;
 use serf_sim::scenario::{Report, Trial};
 
 use crate::table::{PASSED, heading, optional, rank, table};
+use crate::withheld::{WHY, Withheld};
 
 /// The run with the overrides of `--beside`.
 pub struct Beside {
@@ -44,13 +45,18 @@ pub fn caveats(main: &Model, report: &Report, beside: Option<&Beside>) -> Vec<St
              probe and gossip settings, which HashiCorp's agent takes only from its profile.";
         all.push(limits.to_owned());
     }
+    let mut both = std::iter::once(main).chain(&other);
+    if both.any(|model| Withheld::of(model).any()) {
+        all.push(WHY.to_owned());
+    }
     all
 }
 
 impl Beside {
-    /// Returns the name of each statistic with its value in both runs, harms first.
-    pub fn rows(&self, main: &Report) -> Vec<Vec<String>> {
+    /// Returns the name of each statistic with its value in both runs, harms first. `withheld` is of the main run.
+    pub fn rows(&self, main: &Report, withheld: &Withheld) -> Vec<Vec<String>> {
         let both = [main.totals(), self.report.totals()];
+        let withheld = [withheld, &Withheld::of(&self.scenario.model())];
         let mut names = Vec::new();
         for (name, _) in both.iter().flatten() {
             if !names.contains(name) {
@@ -61,6 +67,9 @@ impl Beside {
         let row = |name: &str| {
             let values = both.iter().map(|all| all.iter().find(|it| it.0 == name));
             let values = values.map(|found| optional(found.map(|it| it.1)));
+            let values = values
+                .zip(withheld)
+                .map(|(value, withheld)| withheld.cell(name, value));
             std::iter::once(heading(name)).chain(values).collect()
         };
         let result = vec![
@@ -74,8 +83,8 @@ impl Beside {
     }
 
     /// Formats the rows for the terminal.
-    pub fn table(&self, main: &Report) -> String {
-        table(["", "this run", &self.label], self.rows(main))
+    pub fn table(&self, main: &Report, withheld: &Withheld) -> String {
+        table(["", "this run", &self.label], self.rows(main, withheld))
     }
 }
 

@@ -3,17 +3,19 @@
 use serf_sim::scenario::Report;
 
 use crate::table::{HARMS, heading};
+use crate::withheld::Withheld;
 
 /// The harm of a run that never converged.
 pub const NO_AGREEMENT: &str = "views did not agree between the last fault and the end";
 
-/// Returns one line for each harm in a run.
-pub fn of_run(report: &Report) -> Vec<String> {
-    let counted = HARMS.iter().filter_map(|name| {
+/// Returns one line for each harm in a run that is not withheld.
+pub fn of_run(report: &Report, withheld: &Withheld) -> Vec<String> {
+    let shown = HARMS.iter().filter(|name| !withheld.has(name));
+    let counted = shown.filter_map(|name| {
         let count = report.tally(name).filter(|count| *count > 0)?;
         Some(format!("{}: {count}", heading(name)))
     });
-    let disagreed = report.held() && report.converged_after.is_none();
+    let disagreed = report.held() && report.converged_after.is_none() && !withheld.has_healing();
     let disagreed = disagreed.then(|| NO_AGREEMENT.to_owned());
     counted.chain(disagreed).collect()
 }

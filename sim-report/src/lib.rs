@@ -18,5 +18,6 @@ pub mod names;
 mod run;
 pub mod sides;
 pub mod table;
+pub mod withheld;
 
 pub use run::{Page, Samples, Variation, Zoom, distributions, variations};

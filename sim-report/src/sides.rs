@@ -4,6 +4,7 @@ use serf_sim::scenario::model::Side;
 
 use crate::html::{figure, grid};
 use crate::table::{number, table};
+use crate::withheld::{Withheld, cell};
 
 const TITLE: &str = "Each side of the network faults";
 
@@ -19,11 +20,12 @@ at the nodes to which its sender had a path: median and maximum for events, maxi
 const MOST_ROWS: usize = 30;
 
 /// Renders the figures for a terminal, or nothing if there are none.
-pub fn text(sides: &[Side]) -> String {
+pub fn text(sides: &[Side], withheld: &Withheld) -> String {
     if sides.is_empty() {
         return String::new();
     }
-    let mut rows = table(HEADS, sides.iter().take(MOST_ROWS).map(cells));
+    let shown = sides.iter().take(MOST_ROWS);
+    let mut rows = table(HEADS, shown.map(|side| cells(side, withheld)));
     if sides.len() > MOST_ROWS {
         rows += &format!("--json and --report have all {} rows.\n", sides.len());
     }
@@ -31,21 +33,22 @@ pub fn text(sides: &[Side]) -> String {
 }
 
 /// Renders the figures as a section of a page, or nothing if there are none.
-pub fn html(sides: &[Side]) -> String {
+pub fn html(sides: &[Side], withheld: &Withheld) -> String {
     if sides.is_empty() {
         return String::new();
     }
-    figure(TITLE, NOTE, &grid(HEADS, sides.iter().map(cells)))
+    let rows = sides.iter().map(|side| cells(side, withheld));
+    figure(TITLE, NOTE, &grid(HEADS, rows))
 }
 
-fn cells(side: &Side) -> Vec<String> {
+fn cells(side: &Side, withheld: &Withheld) -> Vec<String> {
     let figures = &side.figures;
     vec![
         side.side.clone(),
         number(side.fault_at),
         side.when.to_string(),
-        number(figures.flaps),
-        number(figures.failures),
+        cell(withheld.any(), number(figures.flaps)),
+        cell(withheld.any(), number(figures.failures)),
         figures
             .noticed_after
             .map_or_else(|| percent(figures.noticed), number),

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serf_sim::scenario::{Cluster, Report, Trial};
 use serf_sim_report::table::counted;
 use serf_sim_report::table::table;
+use serf_sim_report::withheld::{Withheld, cell, legend};
 
 use self::cases::{CALM, Roles};
 use self::watch::Watch;
@@ -89,6 +90,8 @@ struct Row<'a> {
     flaps: f64,
     bytes_per_node_per_second: f64,
     verdict: &'static str,
+    #[serde(skip)]
+    withheld: Withheld,
 }
 
 pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
@@ -119,7 +122,8 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
         }
     }
     findings.conclude(args, gate, &rows, |rows| {
-        table(HEADS, rows.iter().map(Row::cells)) + LEGEND
+        let has_model = rows.iter().any(|row| row.withheld.any());
+        table(HEADS, rows.iter().map(Row::cells)) + LEGEND + &legend(has_model)
     })
 }
 
@@ -201,6 +205,7 @@ impl<'a> Row<'a> {
             flaps: watch.flaps(),
             bytes_per_node_per_second: report.bytes_per_node_per_second,
             verdict: "",
+            withheld: Withheld::of(&job.trial.model()),
         }
     }
 
@@ -262,7 +267,7 @@ impl<'a> Row<'a> {
         if self.max_ms.is_infinite() {
             missed.push("an event was refused, or did not reach all".to_owned());
         }
-        if self.false_failures > 0 {
+        if self.false_failures > 0 && !self.withheld.any() {
             missed.push(format!(
                 "healthy members were marked as failed {}",
                 counted(self.false_failures, "time")
@@ -286,8 +291,8 @@ impl<'a> Row<'a> {
             format!("{:.0}", self.max_ms),
             format!("{} %", (100.0 * self.asked).floor()),
             format!("{:.1}", self.detected_after),
-            self.false_failures.to_string(),
-            format!("{:.1}", self.flaps),
+            cell(self.withheld.any(), self.false_failures.to_string()),
+            cell(self.withheld.any(), format!("{:.1}", self.flaps)),
             format!("{:.0}", self.bytes_per_node_per_second),
             self.verdict.to_owned(),
         ]
@@ -317,5 +322,16 @@ mod tests {
         ] {
             assert_eq!(row.missed_targets(4.0).len(), wanted, "{:?}", row.cells());
         }
+    }
+
+    #[test]
+    fn false_failures_miss_a_target_unless_they_are_withheld() {
+        let mut row = Row {
+            false_failures: 1,
+            ..Row::default()
+        };
+        assert_eq!(row.missed_targets(4.0).len(), 1);
+        row.withheld = Withheld(vec!["false failures".to_owned()]);
+        assert!(row.missed_targets(4.0).is_empty());
     }
 }

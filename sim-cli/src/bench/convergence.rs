@@ -8,10 +8,11 @@ use serf_sim::{Latency, Link};
 use serf_sim_report::chart::plot::{Plot, Point};
 use serf_sim_report::html::{escaped, figure, grid, list, shell};
 use serf_sim_report::table::{TOO_FEW, percentile};
+use serf_sim_report::withheld::Withheld;
 
 use super::{
-    Args, EVENT, EVENTS, Findings, HEADS, HEALED, LAST, Measurement, Row, check_nodes, percentiles,
-    short, with,
+    Args, EVENT, EVENTS, Findings, HEADS, HEALED, LAST, Measurement, NOT_PLOTTED, Row, check_nodes,
+    percentiles, remarks, short, with,
 };
 use crate::arguments::pairs_text;
 use crate::gate::Gate;
@@ -107,10 +108,17 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>, path: &str) -> Result<Verdict,
         let seeds = args.seeds.unwrap_or(fitting) as u64;
         let run = |seed| Ok((job.scenario.clone(), seed));
         let mut reports: Vec<Report> = Vec::new();
-        let is_complete = run_all(seeds, Limits::new(args.jobs, None), run, |_, _, report| {
-            findings.check(&format!("{what}, {case}"), &report);
-            reports.push(report);
-        })?;
+        let withheld = Withheld::of(&job.scenario.model());
+        let is_complete = run_all(
+            seeds,
+            Limits::new(args.jobs, None),
+            run,
+            |_, _, mut report| {
+                args.excuse_healing(&withheld, &mut report);
+                findings.check(&format!("{what}, {case}"), &report);
+                reports.push(report);
+            },
+        )?;
         if job.is_usual {
             findings.measure_medians(&case, job.case.measurement, &reports);
         }
@@ -119,6 +127,7 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>, path: &str) -> Result<Verdict,
             job.beside.clone(),
             job.case.measurement,
             &reports,
+            &withheld,
         ));
         if !is_complete {
             findings.stop_early();
@@ -202,7 +211,7 @@ fn image(rows: &[Row], scenario: &Trial) -> String {
         });
     };
     for row in rows {
-        let at = |share| percentile(&row.seconds, share);
+        let at = |share| percentile(row.shown(), share);
         match row.beside.as_deref() {
             None => {
                 add("median", row, &|_| at(0.5));
@@ -216,12 +225,16 @@ fn image(rows: &[Row], scenario: &Trial) -> String {
             Some(keys) => add(&format!("{}, median", short(keys)), row, &|_| at(0.5)),
         }
     }
+    let mut caption = format!("Simulated, on links of {:.2} ms.", trip(scenario) * 1e3);
+    if rows.iter().any(|row| row.is_withheld) {
+        caption += NOT_PLOTTED;
+    }
     let plot = Plot {
         title: TITLE,
         x_label: "nodes",
         panels: &CASES.map(|case| (case.title, &["ms", "s"][..])),
         points,
-        caption: &format!("Simulated, on links of {:.2} ms.", trip(scenario) * 1e3),
+        caption: &caption,
         hollow: "some seeds failed",
     };
     plot.svg()
@@ -259,6 +272,7 @@ fn page(args: &Args, rows: &[Row], image: &str) -> String {
             escaped(TITLE)
         ),
         list("Conditions", &conditions),
+        list("Remarks", &remarks(rows)),
         figure(
             "Percentiles",
             TOO_FEW,

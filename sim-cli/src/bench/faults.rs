@@ -8,6 +8,7 @@ use serf_sim::scenario::model::{Impact, Period};
 use serf_sim::scenario::{Report, Trial};
 use serf_sim_report::sides::{latency, percent};
 use serf_sim_report::table::{number, table};
+use serf_sim_report::withheld::{Withheld, cell, legend};
 
 pub(super) use self::cases::NAMES;
 use super::load::measure;
@@ -45,6 +46,7 @@ struct Job<'a> {
     case: &'a str,
     beside: Option<String>,
     trial: Trial,
+    withheld: Withheld,
     /// The size of the smaller side of a split, or zero.
     minority: usize,
 }
@@ -71,6 +73,8 @@ struct Row<'a> {
     healed_after: Option<f64>,
     late: f64,
     verdict: &'static str,
+    #[serde(skip)]
+    withheld: Withheld,
 }
 
 pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
@@ -82,9 +86,10 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
     let results = measure(args, &jobs, 1, &mut findings, |job, seed, stop| {
         // A case with a fault replaces this recorder with its own.
         let recorder = Box::new(Impact::default());
-        let (report, world) = job
+        let (mut report, world) = job
             .trial
             .run_observed(seed, vec![recorder], &mut |_| !stop());
+        args.excuse_healing(&job.withheld, &mut report);
         (!report.stopped).then(|| Ok((Row::of(job, &report, &world), report)))
     })?;
     let mut rows = Vec::new();
@@ -101,7 +106,8 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
         rows.push(row);
     }
     findings.conclude(args, gate, &rows, |rows| {
-        table(HEADS, rows.iter().map(Row::cells)) + LEGEND
+        let has_model = rows.iter().any(|row| row.withheld.any());
+        table(HEADS, rows.iter().map(Row::cells)) + LEGEND + &legend(has_model)
     })
 }
 
@@ -127,6 +133,7 @@ fn jobs(args: &Args) -> Result<Vec<Job<'_>>, BadInput> {
                 jobs.push(Job {
                     case: name,
                     beside,
+                    withheld: Withheld::of(&trial.model()),
                     trial,
                     minority: case.minority,
                 });
@@ -173,6 +180,7 @@ impl<'a> Row<'a> {
             healed_after: report.converged_after,
             late: of_first(report.nodes, Period::After).failures,
             verdict: "",
+            withheld: job.withheld.clone(),
         };
         row.verdict = Verdict::of(report.failure.is_none() && row.collapse().is_none()).label();
         row
@@ -236,7 +244,7 @@ impl<'a> Row<'a> {
             self.label(),
             self.nodes.to_string(),
             self.seed.to_string(),
-            format!("{:.1}", self.flaps),
+            cell(self.withheld.any(), format!("{:.1}", self.flaps)),
             self.noticed_after
                 .map_or_else(|| percent(self.noticed), number),
             latency(self.event_median),
@@ -247,8 +255,11 @@ impl<'a> Row<'a> {
             percent(self.replied),
             percent(self.acked),
             format!("{:.0}", self.bytes_per_node_per_second),
-            latency(self.healed_after.or(Some(f64::INFINITY))),
-            format!("{:.1}", self.late),
+            cell(
+                self.withheld.has_healing(),
+                latency(self.healed_after.or(Some(f64::INFINITY))),
+            ),
+            cell(self.withheld.any(), format!("{:.1}", self.late)),
             self.verdict.to_owned(),
         ]
     }

@@ -4,9 +4,10 @@ use serde::Serialize;
 use serf_sim::scenario::{Backlog, Healing, Trial, quantile};
 use serf_sim_report::chart::plot::{Plot, Point};
 use serf_sim_report::table::{number, optional, table};
+use serf_sim_report::withheld::{Withheld, cell, legend};
 
 use super::load::measure;
-use super::{Args, Findings, check_nodes, with};
+use super::{Args, Findings, NOT_PLOTTED, check_nodes, with};
 use crate::gate::Gate;
 use crate::source::{parse, write};
 use crate::{BadInput, Verdict};
@@ -52,6 +53,8 @@ struct Case {
     kind: Kind,
     kbits: u32,
     trial: Trial,
+    /// Whether all nodes are the model of HashiCorp's agent. The benchmark itself cuts the link.
+    is_withheld: bool,
 }
 
 impl Case {
@@ -74,6 +77,9 @@ struct Row<'a> {
     copies: Vec<f64>,
     failures: u64,
     missed: u64,
+    /// Whether only JSON has what was measured.
+    #[serde(skip)]
+    is_withheld: bool,
 }
 
 pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
@@ -114,6 +120,7 @@ fn cases(args: &Args) -> Result<Vec<Case>, BadInput> {
         );
         for (beside, keys) in args.variants() {
             let trial = parse(&scenario, &[&args.set, keys].concat())?;
+            let is_withheld = Withheld::of(&trial.model()).any();
             let with = with(beside.as_deref());
             for kind in [Kind::Events, Kind::Busy, Kind::Keys]
                 .into_iter()
@@ -125,6 +132,7 @@ fn cases(args: &Args) -> Result<Vec<Case>, BadInput> {
                     kind,
                     kbits,
                     trial: trial.clone(),
+                    is_withheld,
                 }));
             }
         }
@@ -132,10 +140,10 @@ fn cases(args: &Args) -> Result<Vec<Case>, BadInput> {
     Ok(cases)
 }
 
-/// Records one seed for the gate. One that does not heal fails the benchmark.
+/// Records one seed for the gate. One that does not heal fails the benchmark, unless that is withheld.
 fn record(case: &Case, run: &Healing, findings: &mut Findings) {
     let name = format!("{}, {} kbit/s", case.series, case.kbits);
-    if !is_healed(run) {
+    if !is_healed(run) && !case.is_withheld {
         findings.fail(name.clone(), "did not heal in ten minutes".to_owned());
     }
     findings.measure(format!("time to one cluster: {name} [s]"), run.members);
@@ -171,16 +179,20 @@ impl<'a> Row<'a> {
             copies: runs.iter().map(copies).collect(),
             failures: runs.iter().map(|run| run.failures).sum(),
             missed: runs.iter().map(|run| run.missed).sum(),
+            is_withheld: case.is_withheld,
         })
     }
 
     fn cells(&self) -> Vec<String> {
+        let measured = |text| cell(self.is_withheld, text);
         let mut cells = vec![self.series.to_owned(), self.kbits.to_string()];
         for samples in [&self.members, &self.backlog, &self.copies] {
-            cells.extend([0.5, 1.0].map(|share| optional(quantile(samples, share))));
+            cells.extend([0.5, 1.0].map(|share| measured(optional(quantile(samples, share)))));
         }
         cells.push(number(self.limit));
-        cells.extend([self.unhealed as u64, self.failures, self.missed].map(|it| it.to_string()));
+        cells.extend(
+            [self.unhealed as u64, self.failures, self.missed].map(|it| measured(it.to_string())),
+        );
         cells
     }
 }
@@ -192,6 +204,7 @@ fn summary(rows: &[Row<'_>]) -> String {
            copies: bytes sent to the link until then, in multiples of one site's backlog\n\
            limit: seconds that the link needs for one copy\n\
            failures, missed: members marked as failed, and reports of missed events, in all seeds\n"
+        + &legend(rows.iter().any(|row| row.is_withheld))
 }
 
 fn plot(rows: &[Row<'_>], items: usize) -> String {
@@ -208,6 +221,11 @@ fn plot(rows: &[Row<'_>], items: usize) -> String {
         ..point(row)
     };
     let first_series = rows.iter().filter(|row| row.series == rows[0].series);
+    let mut caption =
+        format!("Simulated medians: two sites, each with {items} items of 400 bytes.");
+    if rows.iter().any(|row| row.is_withheld) {
+        caption += NOT_PLOTTED;
+    }
     Plot {
         title: "Healing time against bandwidth",
         x_label: "kbit/s between the sites",
@@ -217,10 +235,11 @@ fn plot(rows: &[Row<'_>], items: usize) -> String {
         ],
         points: rows
             .iter()
+            .filter(|row| !row.is_withheld)
             .map(point)
             .chain(first_series.map(limit))
             .collect(),
-        caption: &format!("Simulated medians: two sites, each with {items} items of 400 bytes."),
+        caption: &caption,
         hollow: "a seed failed a member or did not heal",
     }
     .svg()

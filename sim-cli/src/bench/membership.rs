@@ -8,8 +8,9 @@ use serde::Serialize;
 use serf_sim::scenario::{Report, quantile};
 use serf_sim_report::chart::plot::{Plot, Point};
 use serf_sim_report::table::{optional, table};
+use serf_sim_report::withheld::{Withheld, cell, legend};
 
-use super::{Args, Findings, check_nodes, with};
+use super::{Args, Findings, NOT_PLOTTED, check_nodes, with};
 use crate::gate::Gate;
 use crate::resources::Resources;
 use crate::source::{Source, write};
@@ -59,6 +60,9 @@ struct Row {
     cpu_seconds: Option<f64>,
     peak_memory_bytes: Option<f64>,
     failed: usize,
+    /// Whether only JSON has the time to agree.
+    #[serde(skip)]
+    is_withheld: bool,
 }
 
 pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
@@ -82,35 +86,39 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
                     set: own.chain([&args.set, keys].concat()).collect(),
                     faults: Vec::new(),
                 };
-                source.load()?;
-                work.push((case, beside.clone(), source));
+                let withheld = Withheld::of(&source.load()?.of(0)?.model());
+                work.push((case, beside.clone(), source, withheld));
             }
         }
     }
     interrupt::watch();
     let mut rows: Vec<Row> = Vec::new();
     let mut findings = Findings::default();
-    let ended = work.iter().try_for_each(|(case, beside, source)| {
-        let nodes = source.nodes.unwrap_or_default();
-        let name = format!("{}, {nodes} nodes{}", case.0, with(beside.as_deref()));
-        errln!("{} of {}: {name}", rows.len() + 1, work.len());
-        let runs = (0..args.seeds.unwrap_or(1)).map(|seed| run(args, source, seed));
-        let runs = runs.collect::<Result<Vec<_>, _>>()?;
-        for (report, _) in &runs {
-            findings.check(&name, report);
-            findings.measure(format!("agreed after: {name} [s]"), report.converged_after);
-            let bytes = Some(report.bytes_per_node_per_second);
-            findings.measure(format!("bytes per node and second: {name}"), bytes);
-        }
-        let idle = rows
-            .iter()
-            .rfind(|it| it.case == "idle" && case.0 != "idle");
-        rows.push(Row {
-            beside: beside.clone(),
-            ..Row::new(case, nodes, &runs, idle)
+    let ended = work
+        .iter()
+        .try_for_each(|(case, beside, source, withheld)| {
+            let nodes = source.nodes.unwrap_or_default();
+            let name = format!("{}, {nodes} nodes{}", case.0, with(beside.as_deref()));
+            errln!("{} of {}: {name}", rows.len() + 1, work.len());
+            let runs = (0..args.seeds.unwrap_or(1)).map(|seed| run(args, source, seed));
+            let mut runs = runs.collect::<Result<Vec<_>, _>>()?;
+            for (report, _) in &mut runs {
+                args.excuse_healing(withheld, report);
+                findings.check(&name, report);
+                findings.measure(format!("agreed after: {name} [s]"), report.converged_after);
+                let bytes = Some(report.bytes_per_node_per_second);
+                findings.measure(format!("bytes per node and second: {name}"), bytes);
+            }
+            let idle = rows
+                .iter()
+                .rfind(|it| it.case == "idle" && case.0 != "idle");
+            rows.push(Row {
+                beside: beside.clone(),
+                is_withheld: withheld.has_healing(),
+                ..Row::new(case, nodes, &runs, idle)
+            });
+            Ok(())
         });
-        Ok(())
-    });
     if ended.is_err() {
         findings.stop_early();
     }
@@ -125,7 +133,7 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
             "CPU s",
             "MiB",
         ];
-        table(heads, rows.iter().map(Row::cells))
+        table(heads, rows.iter().map(Row::cells)) + &legend(rows.iter().any(|row| row.is_withheld))
     })?;
     if let Some(path) = &args.plot {
         write(path, &plot(&rows))?;
@@ -203,13 +211,13 @@ impl Row {
             cpu_seconds: median(|it| it.1.cpu_seconds),
             peak_memory_bytes: median(|it| Some(it.1.peak_memory_bytes? as f64)),
             failed: runs.iter().filter(|it| it.0.failure.is_some()).count(),
+            is_withheld: false,
         }
     }
 
     fn cells(&self) -> Vec<String> {
+        let agreed = cell(self.is_withheld, optional(self.agreed_after));
         let numbers = [
-            Some(self.nodes as f64),
-            self.agreed_after,
             Some(self.bytes_per_node_per_second.round()),
             Some(self.extra_bytes_per_node / 1e3),
             Some(self.bytes_per_change.round()),
@@ -222,7 +230,10 @@ impl Row {
             with(self.beside.as_deref()),
             if self.failed > 0 { " (FAILED)" } else { "" }
         );
-        [name].into_iter().chain(numbers.map(optional)).collect()
+        [name, self.nodes.to_string(), agreed]
+            .into_iter()
+            .chain(numbers.map(optional))
+            .collect()
     }
 }
 
@@ -231,13 +242,19 @@ fn plot(rows: &[Row]) -> String {
         series: row.case.to_owned() + &with(row.beside.as_deref()),
         x: row.nodes as f64,
         values: vec![
-            row.agreed_after.map(|it| it * 1e3),
+            row.agreed_after
+                .filter(|_| !row.is_withheld)
+                .map(|it| it * 1e3),
             Some(row.extra_bytes_per_node),
             row.cpu_seconds.map(|it| it * 1e3),
             row.peak_memory_bytes,
         ],
         hollow: row.failed > 0,
     };
+    let mut caption = "Simulated on one thread. Values of zero are not drawn.".to_owned();
+    if rows.iter().any(|row| row.is_withheld) {
+        caption += NOT_PLOTTED;
+    }
     Plot {
         title: "The cost of membership changes against the cluster size",
         x_label: "nodes",
@@ -248,7 +265,7 @@ fn plot(rows: &[Row]) -> String {
             ("Peak memory of the simulation", &["B", "kB", "MB", "GB"]),
         ],
         points: rows.iter().map(point).collect(),
-        caption: "Simulated on one thread. Values of zero are not drawn.",
+        caption: &caption,
         hollow: "a check failed",
     }
     .svg()

@@ -20,4 +20,5 @@ mod replay;
 mod results;
 mod resuming;
 mod support;
+mod withheld;
 mod worst;

@@ -26,6 +26,9 @@ const SMALLEST: f64 = 7.0;
 const LEVELS: [f32; 6] = [0.02, 0.1, 0.25, 0.5, 0.75, 1.0];
 
 pub(super) fn maps(page: &Page<'_>) -> String {
+    if page.withheld.any() {
+        return String::new();
+    }
     let samples = page.chronicle.samples();
     let members = map(
         page,

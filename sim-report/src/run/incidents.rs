@@ -19,7 +19,7 @@ pub(super) fn all(page: &Page<'_>) -> String {
     let incidents = page.chronicle.incidents();
     let counts = page.chronicle.incident_counts();
     let total: u64 = counts.values().sum();
-    if total == 0 {
+    if total == 0 || page.withheld.any() {
         return String::new();
     }
     let mut out = String::from("<figure class=\"wide\"><h2>Running nodes marked as failed</h2>\n");

@@ -18,6 +18,7 @@ use crate::beside::{Beside, caveats};
 use crate::harm;
 use crate::html::{escaped, grid, grouped, list, row, shell};
 use crate::table::{TOO_FEW, heading, is_of_sides, number, percentile, rank, seconds};
+use crate::withheld::{WITHHELD, Withheld, required};
 
 pub use panels::Variation;
 pub use zoom::Zoom;
@@ -26,6 +27,7 @@ pub use zoom::Zoom;
 pub struct Page<'a> {
     name: &'a str,
     scenario: Model,
+    withheld: Withheld,
     report: &'a Report,
     chronicle: &'a Chronicle,
     repeat: &'a str,
@@ -61,6 +63,7 @@ impl<'a> Page<'a> {
         Self {
             name,
             blamed: scenario.suspects(report),
+            withheld: Withheld::of(&scenario),
             scenario,
             report,
             chronicle: chronicle.unwrap_or(&EMPTY),
@@ -161,8 +164,14 @@ impl<'a> Page<'a> {
         let missed = missed.iter().map(|it| format!("{it} did not happen"));
         let mut remarks = Vec::from_iter(self.scenario.overrun().into_iter().chain(missed));
         remarks.extend(caveats(&self.scenario, self.report, self.beside));
-        list("Users would have noticed", &harm::of_run(self.report))
-            + &list("What happened", &story::sentences(self))
+        if self.withheld.any() {
+            remarks
+                .push("The charts of agreement and of failed nodes are withheld too.".to_owned());
+        }
+        list(
+            "Users would have noticed",
+            &harm::of_run(self.report, &self.withheld),
+        ) + &list("What happened", &story::sentences(self))
             + &list("Remarks", &remarks)
             + &list(
                 "Not carried over from the real cluster",
@@ -175,8 +184,8 @@ impl<'a> Page<'a> {
         if self.report.stopped {
             return String::new();
         }
-        let required = self.scenario.required(self.report).into_iter();
-        let rows = required.map(|it| row(&heading(&it.what), &escaped(&it.found)));
+        let all = required(&self.scenario, self.report).into_iter();
+        let rows = all.map(|it| row(&heading(&it.what), &escaped(&it.found)));
         let rows: String = rows.collect();
         format!(
             "<figure class=\"wide\"><h2>Requirements and results</h2>\n<table \
@@ -192,16 +201,17 @@ impl<'a> Page<'a> {
         let tiles: String = totals
             .into_iter()
             .map(|(name, value)| {
+                let is_withheld = self.withheld.has(name);
                 let name = &*heading(name);
                 let (name, unit) = match name.strip_suffix(" [s]") {
                     Some(name) => (name, " s"),
                     None => (name, ""),
                 };
-                format!(
-                    "<div><dt>{}</dt><dd>{}<small>{unit}</small></dd></div>\n",
-                    escaped(name),
-                    number(value)
-                )
+                let value = match is_withheld {
+                    true => format!("<small>{WITHHELD}</small>"),
+                    false => format!("{}<small>{unit}</small>", number(value)),
+                };
+                format!("<div><dt>{}</dt><dd>{value}</dd></div>\n", escaped(name))
             })
             .collect();
         format!("<dl class=\"tiles\">\n{tiles}</dl>\n")
@@ -216,7 +226,10 @@ impl<'a> Page<'a> {
             "<figure class=\"wide\"><h2>Beside {}</h2>\n<p class=\"note\">The same scenario and \
              seed, also simulated. The rest of this page shows only the first run.</p>\n{}</figure>\n",
             escaped(&beside.label),
-            grid(["", "this run", &beside.label], beside.rows(self.report))
+            grid(
+                ["", "this run", &beside.label],
+                beside.rows(self.report, &self.withheld)
+            )
         )
     }
 
@@ -266,7 +279,10 @@ impl<'a> Page<'a> {
         let rows: String = checks
             .map(|(check, tally)| {
                 let tally = tally.iter();
-                let tally = tally.map(|(what, n)| format!("{} {}", grouped(*n), escaped(what)));
+                let tally = tally.map(|(what, n)| {
+                    let count = self.withheld.cell(what, grouped(*n));
+                    format!("{count} {}", escaped(what))
+                });
                 let counts = tally.collect::<Vec<_>>().join("<br>");
                 row(&heading(check), &heading(&counts))
             })
@@ -286,12 +302,16 @@ impl<'a> Page<'a> {
 pub type Samples<'a> = Vec<(String, &'a [f64])>;
 
 /// Renders a page of latency distributions, one per title, with one line per name.
-pub fn distributions(title: &str, charts: &[(&str, Samples<'_>)]) -> String {
+pub fn distributions(title: &str, charts: &[(&str, Samples<'_>)], remarks: &[String]) -> String {
     let charts: String = charts
         .iter()
         .map(|(title, lines)| panels::distributions(title, lines))
         .collect();
-    let body = format!("<header><h1>{}</h1></header>\n{charts}", escaped(title));
+    let remarks = list("Remarks", remarks);
+    let body = format!(
+        "<header><h1>{}</h1></header>\n{charts}{remarks}",
+        escaped(title)
+    );
     shell(title, &body)
 }
 

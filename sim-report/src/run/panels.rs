@@ -115,7 +115,7 @@ fn agreement<'a>(page: &Page<'_>, samples: &[Sample]) -> Option<Chart<'a>> {
     let of_all = |count: usize, all: usize| count as f64 / all.max(1) as f64 * 100.0;
     let nodes = page.report.nodes;
     let all_agree = |it: &Sample| it.running == nodes && it.agreeing == nodes;
-    if samples.iter().all(all_agree) {
+    if page.withheld.any() || samples.iter().all(all_agree) {
         return None;
     }
     let outcome = match page.report.converged_after {

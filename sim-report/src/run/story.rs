@@ -16,6 +16,9 @@ pub(super) fn sentences(page: &Page<'_>) -> Vec<String> {
     }
     let mut all = Vec::from_iter(faults.iter().map(|fault| course(page, fault)));
     all.push(match page.report.converged_after {
+        _ if page.withheld.has_healing() => {
+            "The time until all views agreed is withheld.".to_owned()
+        }
         Some(after) => format!("All views agreed {after:.1} s after the last fault."),
         None => "The views did not agree again before the end.".to_owned(),
     });
@@ -33,6 +36,9 @@ fn course(page: &Page<'_>, fault: &Fault) -> String {
         text += &format!(", affecting {targets}");
     }
     text.push('.');
+    if page.withheld.any() {
+        return text;
+    }
     let until = end.unwrap_or(f64::MAX);
     let is_during = |at: f64| from < page.time(at) && page.time(at) < until;
     let incidents = page.chronicle.incidents();

@@ -25,6 +25,7 @@ pub(super) fn section(whole: &Page<'_>) -> String {
     };
     let page = Page {
         scenario: whole.scenario.clone(),
+        withheld: whole.withheld.clone(),
         chronicle,
         period: Some((*from, *until)),
         blamed: whole.blamed.clone(),

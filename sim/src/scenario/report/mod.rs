@@ -4,6 +4,7 @@
 //! - `fates`: records what becomes of queries, writes and messages
 //! - `impact`: records what each side of a network fault experiences
 //! - `statistics`: the figures that summaries and baselines use
+//! - `withheld`: those of them that the model of HashiCorp's agent cannot predict
 
 pub(super) mod coverage;
 pub(super) mod fates;
@@ -11,6 +12,7 @@ pub(super) mod impact;
 pub(super) mod reach;
 pub(super) mod recorder;
 pub(super) mod statistics;
+mod withheld;
 
 use std::collections::BTreeMap;
 use std::fmt;
