@@ -175,7 +175,8 @@ impl<'a> Row<'a> {
                 .unwrap_or(0),
             asked: all.asked,
             replied: all.replied,
-            acked: all.messages.completed(),
+            // The model refuses all direct messages, because HashiCorp's agent has none.
+            acked: all.messages.completed().filter(|_| !job.withheld.any()),
             bytes_per_node_per_second: report.bytes_per_node_per_second,
             healed_after: report.converged_after,
             late: of_first(report.nodes, Period::After).failures,

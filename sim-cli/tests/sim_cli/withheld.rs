@@ -211,3 +211,12 @@ fn a_model_that_does_not_heal_fails_a_benchmark_only_by_a_stated_expectation() {
     let (code, output, _) = command(project.path(), &stated);
     assert!(code == Some(1) && output.contains("FAILED"), "{output}");
 }
+
+#[test]
+fn the_model_is_not_judged_by_direct_messages_which_it_cannot_send() {
+    let bench = format!("bench faults --nodes 10 --shapes three-zones --beside {MODEL} --json");
+    let rows: Vec<Value> = serde_json::from_str(&passing(&project(), &bench)).unwrap();
+    assert!(rows[0]["acked"] == 1.0, "{rows:?}");
+    assert!(rows[1]["acked"].is_null(), "{rows:?}");
+    assert_eq!(rows[1]["verdict"], "passed");
+}
