@@ -9,14 +9,13 @@
 //!
 //! - `outgoing`: a message in flight, and its stages
 //! - `streams`: opening and closing its streams
-//! - `shortcut`: a kept stream instead of the link, for a busy peer
-//! - `receive`: delivery, and the filter for duplicates
+//! -  `receive`: delivery, and the filter for duplicates
 //! - `refusal`: ending a call whose answer cannot come
 
 mod outgoing;
 mod receive;
 mod refusal;
-mod shortcut;
+
 mod streams;
 
 use alloc::sync::Arc;
@@ -64,8 +63,7 @@ pub(crate) struct Direct {
     released: Vec<Released>,
     /// True if a message may be waiting for a stream.
     needs_stream: bool,
-    /// The messages that have found no kept stream since the last dial for one.
-    missed_shortcuts: u32,
+
     /// True while the application has room for neither messages nor requests.
     pub(crate) paused: bool,
     pub(crate) message_intake: MessageIntake,
@@ -165,7 +163,7 @@ impl Direct {
         if !suits_link {
             outgoing.plan_fallback_to_link(cx);
             self.needs_stream = true;
-        } else if paths.has_detours() || !self.try_shortcut(id, &mut outgoing, transport, cx) {
+        } else {
             let peer = Peer::member(profile, cx);
             links.send(&peer, &Payload::Direct(message, kind), cx);
             outgoing.begin_on_link(cx);
@@ -179,7 +177,7 @@ impl Direct {
         Ok(command)
     }
 
-    /// Sends the messages whose streams have not connected in time, or whose shortcuts have failed, over their links.
+    /// Sends the messages whose streams have not connected in time over their links.
     fn fall_back_to_links(&mut self, members: &Members, links: &mut Broadcast, cx: &mut Cx) {
         let own = cx.name.clone();
         for (&id, outgoing) in &mut self.in_flight {
@@ -187,11 +185,6 @@ impl Direct {
                 continue;
             }
             outgoing.link_due = Instant::FAR_FUTURE;
-            if outgoing.is_on_shortcut() {
-                self.released
-                    .extend(outgoing.release(id, Duration::ZERO, cx));
-                outgoing.begin_on_link(cx);
-            }
             if let Some(record) = members
                 .named((&outgoing.to).into())
                 .filter(|record| record.profile.batches)
@@ -223,10 +216,6 @@ impl Direct {
                 };
                 outgoing.link_due = Instant::FAR_FUTURE;
                 outgoing.payload = Arc::default();
-            }
-            (Err(_), Stage::OnShortcut { .. }) => {
-                outgoing.link_due = cx.now;
-                cx.timers.set_earlier(Timer::Direct, cx.now);
             }
             // A kept stream may have been closed, or have lost its path, while it was idle.
             (

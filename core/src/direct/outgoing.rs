@@ -25,7 +25,7 @@ pub(super) struct Outgoing {
     pub(super) payload: Arc<[u8]>,
     pub(super) stage: Stage,
     pub(super) fits_link: bool,
-    /// When to try the link too, if the message is meant for a stream that has not connected yet, or is on a shortcut.
+    /// When to try the link too, if the message is meant for a stream that has not connected yet.
     pub(super) link_due: Instant,
     /// The streams that have been dialled for it.
     pub(super) attempts: u32,
@@ -39,8 +39,7 @@ pub(super) enum Stage {
     Unsent,
     /// It is on its link, and gets a stream if there is no receipt when that is `due`.
     OnLink { due: Instant },
-    /// It is on a kept stream, although it is small enough for the link.
-    OnShortcut { stream: StreamId },
+
     /// It is on a stream, which `is_reused` if it has carried an earlier message.
     OnStream { stream: StreamId, is_reused: bool },
     /// Its stream has failed, and a new one is dialled when that is `due`.
@@ -60,13 +59,9 @@ pub(super) struct Released {
 impl Outgoing {
     pub(super) const fn stream(&self) -> Option<StreamId> {
         match self.stage {
-            Stage::OnShortcut { stream } | Stage::OnStream { stream, .. } => Some(stream),
+            Stage::OnStream { stream, .. } => Some(stream),
             _ => None,
         }
-    }
-
-    pub(super) const fn is_on_shortcut(&self) -> bool {
-        matches!(self.stage, Stage::OnShortcut { .. })
     }
 
     /// Returns `true` if it is time for the message to get a stream.
@@ -88,9 +83,7 @@ impl Outgoing {
         let of_stage = match self.stage {
             Stage::OnLink { due } | Stage::Retrying { due } => due,
             Stage::AwaitingReply { confirmation_due } => confirmation_due,
-            Stage::Unsent | Stage::OnShortcut { .. } | Stage::OnStream { .. } => {
-                Instant::FAR_FUTURE
-            }
+            Stage::Unsent | Stage::OnStream { .. } => Instant::FAR_FUTURE,
         };
         [of_stage, self.link_due, self.deadline]
     }

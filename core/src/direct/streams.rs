@@ -65,9 +65,7 @@ impl Direct {
         let outgoing = self.in_flight.get_mut(&id)?;
         // A receipt has released the stream while it connected.
         outgoing.stream()?;
-        if !outgoing.is_on_shortcut() {
-            outgoing.link_due = Instant::FAR_FUTURE;
-        }
+        outgoing.link_due = Instant::FAR_FUTURE;
         let message = message::Direct::new(id, &outgoing.to, own, &outgoing.payload);
         Some(match outgoing.kind_at(now) {
             DirectKind::Message => StreamMessage::Direct(message),
@@ -100,10 +98,8 @@ impl Direct {
         if !outgoing.fits_link || outgoing.stream().is_none() || outgoing.attempts >= MAX_ATTEMPTS {
             return false;
         }
-        if !outgoing.is_on_shortcut() {
-            let due = cx.now + fallback_delay(cx) * 2;
-            outgoing.stage = Stage::Retrying { due };
-        }
+        let due = cx.now + fallback_delay(cx) * 2;
+        outgoing.stage = Stage::Retrying { due };
         outgoing.link_due = cx.now;
         cx.timers.set_earlier(Timer::Direct, cx.now);
         true

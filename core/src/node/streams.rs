@@ -259,7 +259,7 @@ impl Node {
                     self.cx.push(Output::Refused { seq, to });
                 }
             }
-            Role::Inbound | Role::Spare | Role::State => {}
+            Role::Inbound | Role::State => {}
         }
     }
 }

@@ -74,8 +74,7 @@ pub(crate) enum Role {
     Ping { seq: u32, target: Name, wire: Wire },
     /// The direct message with this id.
     Direct(u64),
-    /// A connection that is kept for later direct messages.
-    Spare,
+
     /// A request for missing key-value state.
     State,
     /// A check, on a peer's behalf, whether a member accepts connections.

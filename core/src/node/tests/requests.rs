@@ -121,37 +121,6 @@ fn a_connection_that_closes_without_a_byte_is_no_failed_stream() {
 }
 
 #[test]
-fn a_busy_peer_gets_requests_of_several_packets_on_a_kept_stream() {
-    let mut cluster = Cluster::joined(2, Config::lan());
-    cluster.echo(60, 4_096);
-    assert_eq!(cluster.connections(), 0);
-    cluster.echo(10, 4_096);
-    assert_eq!(cluster.link_datagrams(|it| it.echo(100, 4_096)), 0);
-    assert_eq!(cluster.connections(), 2);
-}
-
-#[test]
-fn a_message_whose_shortcut_has_died_soon_arrives_on_its_link() {
-    for is_reset in [true, false] {
-        let mut cluster = Cluster::joined(2, Config::lan());
-        cluster.echo(70, 4_096);
-        cluster.run(SECOND);
-        cluster.outcomes.clear();
-        cluster.refusing.insert((0, 1));
-        for (to, id) in core::mem::take(&mut cluster.peers).into_keys() {
-            if is_reset {
-                let failure = Some(StreamFailure::Reset);
-                cluster.later(Delivery::Closed { to, id, failure });
-            }
-        }
-        cluster.send_to(0, 1, &[b'a'; 4_096]);
-        cluster.run(if is_reset { 10 } else { 60 } * MILLISECOND);
-        assert_eq!(cluster.sent_by(0), [Ok(())]);
-        assert_eq!(cluster.messages_at(1), [(name(0), b'a')]);
-    }
-}
-
-#[test]
 fn requests_of_several_packets_need_no_streams() {
     let mut cluster = Cluster::joined(2, Config::lan());
     cluster.refusing.insert((0, 1));
