@@ -35,9 +35,6 @@ const BACKOFF_TIMEOUTS: u8 = 3;
 /// Transmissions after which an item is dropped.
 const MAX_ATTEMPTS: u8 = 8;
 
-/// The same for a copy that bypasses a forwarder. If the fault is local, there is one for every member.
-const MAX_BYPASS_ATTEMPTS: u8 = 4;
-
 /// Probe intervals after which an item is dropped.
 pub(super) const LIFETIME_PROBES: u32 = 5;
 
@@ -308,11 +305,7 @@ impl Link {
             if item.attempts >= SILENT_TIMEOUTS {
                 reclaimed.extend(item.reclaim(position));
             }
-            let limit = match item.is_bypass {
-                true => MAX_BYPASS_ATTEMPTS,
-                false => MAX_ATTEMPTS,
-            };
-            if item.attempts < limit {
+            if item.attempts < MAX_ATTEMPTS {
                 self.queued_bytes += item.size;
                 self.queue.push_front(item);
             } else {
