@@ -49,10 +49,8 @@ const FRUITLESS_BUDGET: u32 = 32 << 10;
 const BACKOFF_PER_BYTE: Duration = Duration::from_millis(1);
 
 /// After this many fruitless repairs of one difference, such as a member for which there is no room,
-/// it is left alone for a push/pull interval. A fault of the network looks the same, so the pause
-/// only doubles with each further attempt, up to a limit.
+/// it is tried only once in each push/pull interval.
 const STUCK_REPAIRS: u8 = 3;
-const MAX_STUCK_DOUBLINGS: u8 = 4;
 
 /// The rate limit on work for peers: each message and each byte takes this much from a token
 /// bucket that holds one second.
@@ -102,9 +100,8 @@ impl Schedule {
         // After an empty delta this node may be ahead, and its peers need its checksum to find out.
         let is_behind = own != theirs && bytes > 0;
         self.fruitless = self.fruitless.saturating_add(is_behind.into());
-        if let Some(doublings) = self.fruitless.checked_sub(STUCK_REPAIRS) {
-            let intervals = 1 << doublings.min(MAX_STUCK_DOUBLINGS);
-            self.stuck_until = cx.now + cx.params.push_pull_interval * intervals;
+        if self.fruitless >= STUCK_REPAIRS {
+            self.stuck_until = cx.now + cx.params.push_pull_interval;
         }
     }
 }
