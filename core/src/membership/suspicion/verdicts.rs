@@ -22,10 +22,6 @@ use crate::membership::table::record::State;
 use crate::membership::{Change, Members};
 use crate::time::Instant;
 
-/// With more verdicts than this in a batch, or with many suspects, a node pings only one of the members, as a
-/// sample. Other nodes choose other ones, so a member that is running still gets pings, and refutes for all.
-const FEW_VERDICTS: usize = 8;
-
 /// A suspect whose time is up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
 pub(crate) struct Verdict {
@@ -124,7 +120,9 @@ impl Members {
         if verdicts.is_empty() {
             return;
         }
-        let is_few = verdicts.len() <= FEW_VERDICTS && self.has_few_suspects();
+        // With many suspects, a node pings only one of the members, as a sample. Other nodes choose other ones, so a
+        // member that is running still gets pings, and refutes for all.
+        let is_few = self.has_few_suspects();
         let wanted = if is_few { verdicts.len() } else { 1 };
         let count = wanted.min(self.pings.available(cx).div_ceil(2));
         let mut pinged = Vec::with_capacity(count);
