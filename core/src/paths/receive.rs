@@ -138,7 +138,7 @@ impl Paths {
         }
         let own_route = self.routes.get(addr);
         let may_be_one_way = if is_direct {
-            self.routes.has_established()
+            self.is_partitioned()
         } else {
             is_last
         };

@@ -26,9 +26,6 @@ const QUICK_TESTS: u8 = 3;
 /// Probe intervals between the later tests of one direct path, at least.
 const TEST_PROBES: u32 = 3;
 
-/// Probe intervals after which a detour has outlasted more tests of its direct path than packet loss would.
-const ESTABLISHED_PROBES: u32 = 5;
-
 #[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Routes {
     detours: SortedMap<SocketAddr, Entry>,
@@ -37,7 +34,7 @@ pub(super) struct Routes {
     /// The peers that get datagrams directly but answer on a detour, and when they last confirmed that.
     one_way: SortedMap<SocketAddr, Instant>,
     has_lasting: bool,
-    has_established: bool,
+
     next_turn: Instant,
 }
 
@@ -101,10 +98,6 @@ impl Routes {
 
     pub(super) const fn has_lasting(&self) -> bool {
         self.has_lasting
-    }
-
-    pub(super) const fn has_established(&self) -> bool {
-        self.has_established
     }
 
     pub(super) fn get(&self, addr: SocketAddr) -> Route {
@@ -271,11 +264,6 @@ impl Routes {
             self.one_way
                 .retain(|_, confirmed| cx.now.since(*confirmed) < idle);
             self.has_lasting = self.detours.values().any(|entry| entry.is_lasting(cx));
-            let established = cx.params.probe_interval * ESTABLISHED_PROBES;
-            self.has_established = self
-                .detours
-                .values()
-                .any(|entry| cx.now.since(entry.since) >= established);
             tested = self
                 .detours
                 .values_mut()

@@ -173,7 +173,7 @@ impl Paths {
             Route::Stream => Carrier::Stream,
             _ if is_early_search || nesting >= MAX_NESTING => Carrier::Datagram,
             // Packet loss causes brief detours, and chains of those would multiply the traffic.
-            _ if !self.routes.has_established() => Carrier::Datagram,
+            _ if !self.is_partitioned() => Carrier::Datagram,
             // A relay is chosen because it can be reached, so a guess could only be wrong.
             Route::Direct if matches!(leg, Leg::First { .. }) => Carrier::Datagram,
             // A guess is an extra copy, and only the innermost leg may have one.
