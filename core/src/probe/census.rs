@@ -17,6 +17,7 @@ use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
+use crate::membership::fanout::Fanout;
 use crate::membership::order::Order;
 use crate::membership::table::record::State;
 use crate::reachability::Side;
@@ -27,13 +28,6 @@ const WITNESSES: usize = 12;
 
 /// With fewer silent members per witness than this, ordinary probes are fast enough.
 const SILENT_PER_WITNESS: usize = 3;
-
-/// The pings of the first step. Each further step has as many as there are silent members, up to a limit.
-const FIRST_STEP: usize = 16;
-
-/// The limit on a step's pings lets a count end in about this many steps, and stays within `STEP_BOUNDS`.
-const STEPS: usize = 8;
-const STEP_BOUNDS: (usize, usize) = (64, 256);
 
 /// The consecutive steps in which a witness must have answered.
 const TRUSTED_STEPS: u32 = 8;
@@ -64,6 +58,7 @@ pub(super) struct Census {
     /// The unanswered pings of this step.
     in_flight: Vec<Ping>,
     steps: usize,
+    fanout: Fanout,
     /// The consecutive steps in which a witness has answered.
     streak: u32,
 }
@@ -100,6 +95,7 @@ impl Census {
             late: 0,
             in_flight: Vec::new(),
             steps: 0,
+            fanout: Fanout::new(),
             streak: 0,
         }
     }
@@ -179,9 +175,10 @@ impl Census {
         if self.witnesses.len() >= WITNESSES {
             self.order = None;
         }
-        let limit = (members.table().len() / STEPS).clamp(STEP_BOUNDS.0, STEP_BOUNDS.1);
+        let limit = self.fanout.peers();
+        self.fanout.widen();
         if self.order.is_some() {
-            self.count(self.silent.len().clamp(FIRST_STEP, limit), members, cx);
+            self.count(limit, members, cx);
         } else if self.silent.is_empty() {
             return false;
         } else if self.is_trusted(cx) {
