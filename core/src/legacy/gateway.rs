@@ -31,16 +31,13 @@ const MAX_FOLLOWERS: usize = 8;
 /// A gateway with this many followers does not also act as a backup.
 const MAX_WITH_BACKUP: usize = 3;
 
-/// In larger tables, followers are looked up at most once per gossip interval.
-const SMALL_TABLE: usize = 128;
-
 /// With `BATCHES`, it serves membership updates to the members that lack batches.
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Gateway<const BATCHES: bool = false> {
     followers: Vec<Arc<Profile>>,
     /// The epoch of the member table from which they were taken.
     epoch: u64,
-    next_lookup: Instant,
+    looked_up_at: Option<Instant>,
 }
 
 impl Gateway {
@@ -103,10 +100,11 @@ impl<const BATCHES: bool> Gateway<BATCHES> {
 
     fn followers(&mut self, members: &Members, cx: &Cx) -> &[Arc<Profile>] {
         let table = members.table();
-        if self.epoch != table.epoch() && (table.len() <= SMALL_TABLE || self.next_lookup <= cx.now)
-        {
+        // Each update of a batch changes the table, and one lookup serves them all.
+        let is_in_batch = BATCHES && self.looked_up_at == Some(cx.now);
+        if self.epoch != table.epoch() && !is_in_batch {
             self.epoch = table.epoch();
-            self.next_lookup = cx.now + cx.params.gossip_interval;
+            self.looked_up_at = Some(cx.now);
             self.followers = look_up(|it| if BATCHES { it.batches } else { it.tree }, members, cx);
         }
         &self.followers
