@@ -33,10 +33,10 @@ use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::ailing::Ailing;
-use self::allowance::SharedDelay;
+use self::allowance::{Allowance, SharedDelay};
 use self::pings::TimedPings;
 use self::records::Records;
-use self::warnings::Warnings;
+
 use super::Cx;
 use super::peer::Peer;
 use super::timers::Timer;
@@ -112,7 +112,8 @@ pub(crate) struct Delays {
     /// The delay of the peers that have just become late.
     onset: SharedDelay,
     ailing: Ailing,
-    warnings: Warnings,
+    /// The delay of which this node or another has warned.
+    warned: Allowance,
     /// When an ack last arrived in time.
     prompt_at: Instant,
     relays: SharedDelay,
@@ -381,7 +382,7 @@ impl Cx {
     /// Returns the longest delay that several peers have shown, here or to another node.
     #[inline]
     fn shared_delay(&self) -> Duration {
-        let warned = self.delays.warnings.allowance.at(self.now);
+        let warned = self.delays.warned.at(self.now);
         self.delays.records.shared(self.now).max(warned)
     }
 

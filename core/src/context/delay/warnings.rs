@@ -6,21 +6,8 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
-
-use super::allowance::Allowance;
 use super::{MAX_LAG_PROBES, PEER_MEMORY_PROBES};
 use crate::context::Cx;
-use crate::time::Instant;
-
-/// Probe intervals after a warning in which no node sends another.
-const REPEAT_PROBES: u32 = 5;
-
-#[derive(Debug, Clone, Default, Saved)]
-pub(super) struct Warnings {
-    pub(super) allowance: Allowance,
-    latest: Option<Instant>,
-}
 
 impl Cx {
     /// Returns the lag of which to warn a cluster of `members`, if any. It does so only on a prompt ack, which shows
@@ -31,8 +18,10 @@ impl Cx {
         if lag.is_zero() || self.delays.prompt_at != self.now || !self.doubts_network() {
             return None;
         }
-        let is_recent = |at| self.now.since(at) < self.params.probe_interval * REPEAT_PROBES;
-        if self.delays.warnings.latest.is_some_and(is_recent) || !self.may_speak_among(members) {
+        // The next warning needs time to cross the full link before the current one ends.
+        let longest = self.params.probe_interval * MAX_LAG_PROBES;
+        let is_known = self.delays.warned.at(self.now + longest) >= lag.min(longest / 2);
+        if is_known || !self.may_speak_among(members) {
             return None;
         }
         self.on_lag_warning(lag);
@@ -44,10 +33,7 @@ impl Cx {
         self.on_sign_of_load();
         let interval = self.params.probe_interval;
         let lag = (lag * 2).min(interval * MAX_LAG_PROBES / 2);
-        let warnings = &mut self.delays.warnings;
-        warnings.latest = Some(self.now);
-        warnings
-            .allowance
-            .raise(lag, interval * PEER_MEMORY_PROBES, self.now);
+        let memory = interval * PEER_MEMORY_PROBES;
+        self.delays.warned.raise(lag, memory, self.now);
     }
 }

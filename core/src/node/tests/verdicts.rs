@@ -93,7 +93,7 @@ fn an_early_verdict_counts_only_for_an_isolated_member_that_refuses_connections(
 
 #[test]
 fn many_verdicts_are_verified_by_a_sample() {
-    let members: Vec<usize> = (10..40).collect();
+    let members: Vec<usize> = (10..50).collect();
     for (are_silent, failed) in [(true, &members[..]), (false, &[])] {
         let mut cluster = suspected(&members, WARNING);
         if are_silent {
