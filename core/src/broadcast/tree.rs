@@ -46,7 +46,12 @@ pub(super) fn cover(
     cx: &mut Cx,
 ) -> Vec<Child> {
     let mut children = Vec::new();
-    for (mut members, last) in ring.split(sector) {
+    let parts = if item.has_one_child {
+        ring.undivided(sector)
+    } else {
+        ring.split(sector)
+    };
+    for (mut members, last) in parts {
         let mut child = ring.get(members.start);
         let mut untried = NEIGHBOURS;
         while members.len() > 1 {
@@ -76,6 +81,10 @@ pub(super) fn cover(
         if forwarding_delay(child, links, cx).is_some() {
             copy.span = rest.span;
             copy.members = members.len() as u32 - 1;
+            if item.has_one_child {
+                // Bypassing a child that merely knows fewer members would repeat the whole broadcast.
+                copy.members = copy.members.min(1);
+            }
         } else {
             copy.is_bypass = true;
             children.extend(cover(rest, &copy, ring, links, cx));
