@@ -242,7 +242,7 @@ impl Node {
         if came {
             self.batcher.on_arrival(id(), slot, &self.cx);
             if before == Some(State::Dead) {
-                self.cx.on_return(slot, self.members.table().live());
+                self.members.on_return(slot, is_new_process, &mut self.cx);
             }
             self.report(slot, MemberEventKind::Join, cause);
         } else if updated {

@@ -26,7 +26,7 @@ const MEMBERS_PER_UNRELATED_SUSPECT: usize = 200;
 const MEMBERS_PER_SICK_MEMBER: usize = 8;
 const MAX_SICK_MEMBERS: usize = 4;
 
-/// The members that have refuted late or declared themselves ailing within `flap_timeout`, and when.
+/// The members that have refuted late, returned alone or declared themselves ailing within `flap_timeout`, and when.
 /// Their next suspicion is no news about the network.
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Flapping(SortedMap<Slot, Instant>);
@@ -56,6 +56,17 @@ impl Members {
     /// thousands do that only once.
     pub(in crate::membership) fn on_refuted_suspicion(&mut self, slot: Slot, cx: &Cx) {
         if self.has_few_suspects() && self.has_lasted(slot, cx) {
+            self.flapping.0.insert(slot, cx.now);
+        }
+    }
+
+    /// Handles a failed member that is alive again. Several at once end a partition, unless they are ailing. One that
+    /// returns alone, and has not restarted, flaps.
+    pub(crate) fn on_return(&mut self, slot: Slot, has_restarted: bool, cx: &mut Cx) {
+        if !self.is_ailing(slot, cx) {
+            cx.on_return(slot, self.table.live());
+        }
+        if !has_restarted && !cx.partition.has_reunited(cx.params.probe_interval, cx) {
             self.flapping.0.insert(slot, cx.now);
         }
     }
@@ -92,12 +103,17 @@ impl Members {
         }
     }
 
+    fn is_ailing(&self, slot: Slot, cx: &Cx) -> bool {
+        let record = self.table.get(slot);
+        record.is_some_and(|record| cx.is_ailing(record.profile.addr))
+    }
+
     fn may_flap(&self, slot: Slot, cx: &Cx) -> bool {
-        let is_ailing = |record: &Record| cx.is_ailing(record.profile.addr);
-        self.flapping.contains(slot, cx) || self.table.get(slot).is_some_and(is_ailing)
+        self.flapping.contains(slot, cx) || self.is_ailing(slot, cx)
     }
 
     /// Whether the suspect is the only member in trouble. Members that flap do not delay the failure of one that does not.
+    /// Nor do those whose suspicion has outlasted the minimum timeout: a fault that old justifies a failure anyway.
     pub(super) fn is_isolated(&self, slot: Slot, cx: &Cx) -> bool {
         let tolerated = self.table.live() / MEMBERS_PER_UNRELATED_SUSPECT;
         let is_steady = !self.may_flap(slot, cx);
@@ -105,6 +121,7 @@ impl Members {
             record.state() == State::Suspect
                 && other != slot
                 && self.has_lasted(other, cx)
+                && self.table.age(other, cx.now) < self.shortest_suspicion(cx)
                 && !(is_steady && self.may_flap(other, cx))
         };
         // The count saves the pass over the table in most cases.

@@ -46,6 +46,23 @@ fn a_slow_node_finds_its_whole_site_slow_and_declares_that_it_is_ailing() {
 }
 
 #[test]
+fn ailing_members_that_return_together_end_no_partition() {
+    for are_ailing in [false, true] {
+        let mut cluster = Cluster::joined(20, Config::lan());
+        let node = &mut cluster.nodes[0];
+        node.cx.on_refutation();
+        for n in 1..5 {
+            if are_ailing {
+                node.cx.on_declaration(addr(n), SECOND / 4);
+            }
+            let slot = node.members.table().find((&name(n)).into()).unwrap();
+            node.members.on_return(slot, false, &mut node.cx);
+        }
+        assert_eq!(node.cx.may_have_full_link(), !are_ailing);
+    }
+}
+
+#[test]
 fn warnings_of_a_lag_delay_no_isolated_failure() {
     let mut cluster = Cluster::joined(40, Config::lan());
     for n in [1, 2] {

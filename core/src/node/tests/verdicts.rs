@@ -92,6 +92,30 @@ fn an_early_verdict_counts_only_for_an_isolated_member_that_refuses_connections(
 }
 
 #[test]
+fn a_suspect_that_is_old_or_has_just_returned_delays_no_early_verdict() {
+    for has_returned in [false, true] {
+        let mut cluster = cluster();
+        stop_probes(&mut cluster);
+        silence(&mut cluster, 8);
+        receive(&mut cluster, 0, &[8], SUSPICION);
+        if has_returned {
+            let node = &mut cluster.nodes[0];
+            let slot = node.members.table().find((&name(8)).into()).unwrap();
+            node.members.on_return(slot, false, &mut node.cx);
+        } else {
+            cluster.run(10 * SECOND);
+        }
+        silence(&mut cluster, 7);
+        cluster.refusing.insert((0, 7));
+        receive(&mut cluster, 0, &[7], SUSPICION);
+        cluster.run(2 * SECOND);
+        receive(&mut cluster, 0, &[7], VERDICT);
+        cluster.run(SECOND);
+        assert_eq!(failed_at_node_0(&cluster), [7]);
+    }
+}
+
+#[test]
 fn many_verdicts_are_verified_by_a_sample() {
     let members: Vec<usize> = (10..50).collect();
     for (are_silent, failed) in [(true, &members[..]), (false, &[])] {
