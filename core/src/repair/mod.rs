@@ -49,7 +49,7 @@ const FRUITLESS_BUDGET: u32 = 32 << 10;
 const BACKOFF_PER_BYTE: Duration = Duration::from_millis(1);
 
 /// After this many fruitless repairs of one difference, such as a member for which there is no room,
-/// it is tried only once in each push/pull interval.
+/// it is left alone for a push/pull interval, and for one more after each further attempt.
 const STUCK_REPAIRS: u8 = 3;
 
 /// The rate limit on work for peers: each message and each byte takes this much from a token
@@ -100,8 +100,8 @@ impl Schedule {
         // After an empty delta this node may be ahead, and its peers need its checksum to find out.
         let is_behind = own != theirs && bytes > 0;
         self.fruitless = self.fruitless.saturating_add(is_behind.into());
-        if self.fruitless >= STUCK_REPAIRS {
-            self.stuck_until = cx.now + cx.params.push_pull_interval;
+        if let Some(further) = self.fruitless.checked_sub(STUCK_REPAIRS) {
+            self.stuck_until = cx.now + cx.params.push_pull_interval * u32::from(further + 1);
         }
     }
 }

@@ -33,7 +33,7 @@ fn late_work_a_late_detection_and_an_early_verdict_fail_during_a_fault_elsewhere
     for (faults, sabotage, found) in [
         ("", "config.query_response_size_limit = 1", "did not answer"),
         (
-            "{ at = '20s', crash.nodes = 7 }",
+            "{ at = '12s', crash.nodes = 7 }",
             "variant = [{ nodes = '1..', config.probe_interval = '100s' }]",
             "still listed it as alive",
         ),

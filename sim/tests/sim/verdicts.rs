@@ -325,7 +325,7 @@ fn twelve_nodes(keys: &str) -> Report {
 
 #[test]
 fn a_member_that_keeps_flapping_has_not_converged() {
-    let keys = "fault = [{ narrow = { nodes = 7, bytes_per_second = 50, queue = 600 } }]
+    let keys = "fault = [{ narrow = { nodes = 7, bytes_per_second = 40, queue = 600 } }]
         expect.converged_within = '2m'";
     let text = format!("lasts = '20m'\ncluster = {{ nodes = 12, joined = true }}\n{keys}");
     let report = Trial::parse(&text).unwrap().run(0);
