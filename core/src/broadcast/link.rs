@@ -253,12 +253,15 @@ impl Link {
         let failures = self.timeouts.max(self.losses);
         let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);
         let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
-        // The late acks of an overloaded peer must not delay a retransmission until the items expire.
-        let longest = cx.params.probe_interval * LIFETIME_PROBES / 2 + cx.lag(place) / 2;
         // While the packets ahead of it are arriving, this one is probably in the same queue.
         let in_turn = self.last_progress + self.round_trip.timeout_between_acks();
         let due = in_turn.max(oldest.sent + timeout.max(backoff));
-        Some(due.min(oldest.sent + longest))
+        // The late acks of an overloaded peer must not delay a retransmission until the items expire.
+        let latest = oldest.sent + cx.params.probe_interval * LIFETIME_PROBES / 2;
+        if due <= latest {
+            return Some(due);
+        }
+        Some(due.min(latest + cx.lag(place) / 2))
     }
 
     /// Returns the timeout that allows for queues which the round-trip estimate may not have met yet.
@@ -317,8 +320,21 @@ impl Link {
             let items = in_flight.chain(&mut self.queue);
             reclaimed.extend(items.filter_map(|item| item.reclaim(position)));
         }
-        let lifetime =
-            cx.params.probe_interval * LIFETIME_PROBES + cx.lag(Place::of_link(&self.peer, cx));
+        self.drop_expired(cx);
+        self.shrink_if_idle();
+    }
+
+    /// Drops the queued items that have outlived their lifetime.
+    fn drop_expired(&mut self, cx: &mut Cx) {
+        let usual = cx.params.probe_interval * LIFETIME_PROBES;
+        if self
+            .queue
+            .front()
+            .is_none_or(|oldest| cx.now < oldest.created + usual)
+        {
+            return;
+        }
+        let lifetime = usual + cx.lag(Place::of_link(&self.peer, cx));
         // No other mechanism recovers a repair, and one lost fragment would waste all others.
         let is_progressing = cx.now < self.last_progress + lifetime;
         while let Some(oldest) = self.queue.front()
@@ -329,7 +345,6 @@ impl Link {
             self.queue.pop_front();
             cx.counters.link_drops += 1;
         }
-        self.shrink_if_idle();
     }
 
     /// Frees the buffers. Repair opens links to many peers, and uses most of them only once.

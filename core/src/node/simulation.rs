@@ -155,12 +155,18 @@ impl Node {
         let native = self.params().wires.include(Wire::Native);
         let foreign = it.dropped_other_cluster + it.dropped_undecryptable + it.dropped_foreign;
         let unread = foreign + it.dropped_corrupt + it.dropped_empty;
-        let records = || table.iter().map(|(_, record)| record);
+        let [mut all, mut live, mut leaving, mut indexed] = [0_usize; 4];
+        table.iter().for_each(|(slot, record)| {
+            all += 1;
+            live += usize::from(record.state().is_live());
+            leaving += usize::from(record.is_leaving());
+            indexed += usize::from(table.find((&record.profile.name).into()) == Some(slot));
+        });
         first_false! {
-            table.len() == records().count(),
-            table.live() == records().filter(|it| it.state().is_live()).count(),
-            table.leaving() == records().filter(|it| it.is_leaving()).count(),
-            table.iter().all(|(slot, it)| table.find((&it.profile.name).into()) == Some(slot)),
+            table.len() == all,
+            table.live() == live,
+            table.leaving() == leaving,
+            table.len() == indexed,
             self.events.log.is_consistent() && self.events.buffer.is_consistent(),
             self.events.gossiped.is_consistent(),
             self.broadcast.is_consistent(),

@@ -64,6 +64,14 @@ impl<K, V> SortedMap<K, V> {
         self.iter_mut().map(|(_, value)| value)
     }
 
+    /// Returns a map with the same keys and converted values. Unlike collecting one, it searches for no key.
+    pub(crate) fn map_values<W>(&self, convert: impl Fn(&V) -> W) -> SortedMap<K, W>
+    where
+        K: Clone,
+    {
+        SortedMap(self.0.map(|(key, value)| (key.clone(), convert(value))))
+    }
+
     /// Consumes the map, and returns the keys in order.
     pub fn into_keys(self) -> impl Iterator<Item = K> {
         self.into_iter().map(|(key, _)| key)

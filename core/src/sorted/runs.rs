@@ -74,6 +74,18 @@ impl<T> Runs<T> {
         &mut self.runs_mut()[at.run].as_mut_slice()[at.index]
     }
 
+    /// Returns a sequence of the same shape, with `convert` applied to each item.
+    pub(super) fn map<U>(&self, convert: impl Fn(&T) -> U) -> Runs<U> {
+        let map_run = |run: &Vec<T>| run.iter().map(&convert).collect();
+        match self {
+            Self::One(run) => Runs::One(map_run(run)),
+            Self::Many(many) => Runs::Many(Box::new(Many {
+                runs: many.runs.iter().map(map_run).collect(),
+                len: many.len,
+            })),
+        }
+    }
+
     /// Returns the position after the last item.
     pub(super) fn end(&self) -> Position {
         let runs = self.runs();

@@ -69,6 +69,11 @@ impl Ailing {
         self.add(round_trip, weight);
     }
 
+    #[inline]
+    pub(super) fn has_declarations(&self) -> bool {
+        !self.declared.is_empty()
+    }
+
     pub(super) fn forget(&mut self, member: SocketAddr) {
         self.declared.remove(&member);
     }

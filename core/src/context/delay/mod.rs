@@ -286,6 +286,10 @@ impl Cx {
     /// Returns the part of the [delay](Self::delay) that a peer's own acks have shown, or that it has declared.
     #[inline]
     pub(crate) fn peer_delay(&self, peer: SocketAddr) -> Duration {
+        // Every packet asks, and usually no peer is late.
+        if !self.has_late_peers() && !self.delays.ailing.has_declarations() {
+            return Duration::ZERO;
+        }
         let declared = self.declared_delay(peer).unwrap_or_default();
         self.delays.records.of_peer(peer, self.now).max(declared)
     }

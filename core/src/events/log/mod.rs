@@ -190,7 +190,7 @@ impl EventLog {
 
     /// Returns the time of each origin's last event that is accounted for.
     pub(crate) fn save(&self) -> SortedMap<u64, LamportTime> {
-        self.cursors.iter().map(|(id, it)| (*id, it.last)).collect()
+        self.cursors.map_values(|cursor| cursor.last)
     }
 
     /// Replaces the floor of a snapshot by its cursors. Nothing below the saved floor is ignored any more,

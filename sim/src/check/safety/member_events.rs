@@ -56,20 +56,21 @@ fn apply(list: &mut SortedMap<Name, Member>, event: &MemberEvent) -> Verdict {
 }
 
 fn compare(list: &SortedMap<Name, Member>, node: &Node) -> Verdict {
-    for member in node.members() {
-        let matches = |copy: &Member| {
-            // The profile of a member from a snapshot is completed without an event.
-            let same_profile =
-                || copy.addr() == member.addr() && copy.profile().meta() == member.profile().meta();
-            status(copy) == status(&member) && (status(copy) != Status::Alive || same_profile())
+    // The node finds a member by its hash, which is cheaper than a search of the list.
+    for (name, copy) in list {
+        let Some(member) = node.member(name) else {
+            bail!("forgot {name} without an event");
         };
-        let copy = list.get(member.name());
-        if !copy.is_some_and(matches) {
+        // The profile of a member from a snapshot is completed without an event.
+        let same_profile =
+            || copy.addr() == member.addr() && copy.profile().meta() == member.profile().meta();
+        if status(copy) != status(&member) || status(copy) == Status::Alive && !same_profile() {
             bail!("lists {member:?}, but its events say {copy:?}");
         }
     }
     if list.len() != node.member_count() {
-        return Err("forgot a member without an event".to_owned());
+        let unreported = node.members().find(|it| !list.contains_key(it.name()));
+        bail!("lists {unreported:?} without an event");
     }
     Ok(())
 }
