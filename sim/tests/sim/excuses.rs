@@ -335,3 +335,13 @@ fn a_negligible_fault_does_not_lower_the_mean_traffic_by_lengthening_the_run() {
     let drift = "fault = [{ at = '1s', for = '10m', drift = { nodes = 1, ppm = 1 } }]";
     assert!(!run(busy, drift).held());
 }
+
+#[test]
+fn a_brief_pause_long_after_a_query_does_not_excuse_it() {
+    let keys = "config.query_response_size_limit = 1
+        work = [{ from = '5s', until = '6s', every = '1s', query.nodes = 0 }]
+        fault = [{ at = '30s', for = '2s', pause.nodes = 0 }]
+        expect.answered_by_all_within = '30s'";
+    let report = run(TWELVE, keys);
+    assert!(found(&report).contains("did not answer"), "{report}");
+}

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | either node kept its inputs waiting, or the two had no path | the longest such time is added |
 //! | that lasted for the whole bound, and for a probe interval at least | no obligation |
-//! | that lasted for a probe interval, and the work is a query with a deadline | no obligation |
+//! | that lasted for a probe interval, and began at most one after a query with a deadline | no obligation |
 //! | either node stopped or began to leave | no obligation |
 //!
 //! Nothing else counts: neither loss, latency, load, a fault of a third node, nor a report of the loss.
@@ -34,7 +34,7 @@ pub(crate) struct Stated {
     stale_since: Option<Instant>,
     /// When each node last began to leave.
     leaves: SortedMap<usize, Instant>,
-    /// Whether an outage of a probe interval ends a query, however long its bound is.
+    /// Whether an outage of a probe interval ends a query that has just been sent, however long its bound is.
     outages_end_queries: bool,
 }
 
@@ -134,9 +134,15 @@ impl Terms for Stated {
             return Standing::Excused(excuse);
         }
         let probe = world.params.probe_interval;
-        let outage = match claim.kind {
-            WorkKind::Response if self.outages_end_queries => probe,
-            _ => claim.bound.max(probe),
+        let is_query = self.outages_end_queries && claim.kind == WorkKind::Response;
+        let is_outage = |gap: &Gap| {
+            let meets_query = is_query && gap.from <= claim.since + probe;
+            gap.length()
+                >= if meets_query {
+                    probe
+                } else {
+                    claim.bound.max(probe)
+                }
         };
         let sources = self.gaps(world, claim);
         let bare = claim.since + claim.bound;
@@ -148,7 +154,7 @@ impl Terms for Stated {
             for (gaps, excuse) in &sources {
                 let mut longest = Gap::default();
                 for gap in gaps.iter().filter(|gap| gap.from <= due) {
-                    if gap.length() >= outage {
+                    if is_outage(gap) {
                         return Standing::Excused(*excuse);
                     }
                     let delay = Gap {
