@@ -64,7 +64,10 @@ pub(super) fn cover(
                 .map(|index| ring.get(index))
                 .filter(|member| !cx.is_ailing(member.profile.addr))
                 .take(untried);
-            let yields_range = shares_position || is_slower(child, successors, links, cx);
+            // An undivided range is not shortened by a bypass, so that would recurse once for each suspect in a row.
+            let is_skipped = item.has_one_child && forwarding_delay(child, links, cx).is_none();
+            let yields_range =
+                shares_position || is_skipped || is_slower(child, successors, links, cx);
             if !yields_range {
                 break;
             }

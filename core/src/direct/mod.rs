@@ -9,13 +9,12 @@
 //!
 //! - `outgoing`: a message in flight, and its stages
 //! - `streams`: opening and closing its streams
-//! -  `receive`: delivery, and the filter for duplicates
+//! - `receive`: delivery, and the filter for duplicates
 //! - `refusal`: ending a call whose answer cannot come
 
 mod outgoing;
 mod receive;
 mod refusal;
-
 mod streams;
 
 use alloc::sync::Arc;
@@ -63,7 +62,6 @@ pub(crate) struct Direct {
     released: Vec<Released>,
     /// True if a message may be waiting for a stream.
     needs_stream: bool,
-
     /// True while the application has room for neither messages nor requests.
     pub(crate) paused: bool,
     pub(crate) message_intake: MessageIntake,

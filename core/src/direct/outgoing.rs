@@ -39,7 +39,6 @@ pub(super) enum Stage {
     Unsent,
     /// It is on its link, and gets a stream if there is no receipt when that is `due`.
     OnLink { due: Instant },
-
     /// It is on a stream, which `is_reused` if it has carried an earlier message.
     OnStream { stream: StreamId, is_reused: bool },
     /// Its stream has failed, and a new one is dialled when that is `due`.

@@ -34,7 +34,6 @@ pub(super) struct Routes {
     /// The peers that get datagrams directly but answer on a detour, and when they last confirmed that.
     one_way: SortedMap<SocketAddr, Instant>,
     has_lasting: bool,
-
     next_turn: Instant,
 }
 

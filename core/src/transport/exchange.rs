@@ -92,7 +92,6 @@ impl Transport {
         let key = stream.map_or(0, |it| self.envelope.key_for(it.peer));
         let (wire, content) = match role {
             Role::Inbound => return None,
-
             // The connection itself was the test.
             Role::IndirectDial { .. } => return self.close_stream(id, Ok(()), cx),
             Role::Sync { purpose, wire } => {

@@ -74,7 +74,6 @@ pub(crate) enum Role {
     Ping { seq: u32, target: Name, wire: Wire },
     /// The direct message with this id.
     Direct(u64),
-
     /// A request for missing key-value state.
     State,
     /// A check, on a peer's behalf, whether a member accepts connections.

@@ -36,7 +36,6 @@ use self::ailing::Ailing;
 use self::allowance::{Allowance, SharedDelay};
 use self::pings::TimedPings;
 use self::records::Records;
-
 use super::Cx;
 use super::peer::Peer;
 use super::timers::Timer;
