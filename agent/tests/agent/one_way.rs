@@ -87,8 +87,11 @@ fn in_a_namespace() {
     alpha.wait_for_members(&both);
 
     // A host without UDP stays degraded if one peer relays for it at the far end of a stream.
-    let to_beta = "-A INPUT -p udp -d 127.0.0.2 -j DROP";
-    system("iptables", &to_beta.split(' ').collect::<Vec<_>>());
+    // While its own datagrams arrive, it soon drops its detours and sends directly.
+    for end in ["-s", "-d"] {
+        let rule = format!("-A INPUT -p udp {end} 127.0.0.2 -j DROP");
+        system("iptables", &rule.split(' ').collect::<Vec<_>>());
+    }
     let _gamma = start("gamma", Ipv4Addr::new(127, 0, 0, 3), &["-join=127.0.0.1"]);
     eventually("detours to both peers", || {
         let answer = health(b);
