@@ -36,8 +36,6 @@ pub(crate) struct Item {
     pub(super) is_bypass: bool,
     /// Whether its receiver is close on the ring, and so probably on this side of a partition.
     pub(super) is_near: bool,
-    /// Whether one child covers its whole range, which spares this node's own link.
-    pub(super) has_one_child: bool,
 }
 
 impl Item {
@@ -56,7 +54,6 @@ impl Item {
             seq: 0,
             is_bypass: false,
             is_near: false,
-            has_one_child: false,
         }
     }
 

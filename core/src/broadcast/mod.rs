@@ -95,8 +95,6 @@ impl Broadcast {
         for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
             let mut item = item(&piece, cx);
             item.command = command;
-            // An ailing node would fail to reach some of several children.
-            item.has_one_child = matches!(payload, Payload::Ailing { .. });
             self.children = tree::cover(whole_ring, &item, ring, &mut self.links, cx);
         }
         if let Some(id) = command {

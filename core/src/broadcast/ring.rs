@@ -115,13 +115,6 @@ impl<'a> RingView<'a> {
             .filter(|record| record.state() == State::Alive)
     }
 
-    /// Like [`split`](Self::split), but with a single part.
-    pub(crate) fn undivided(self, sector: Sector) -> Vec<(Range<usize>, u64)> {
-        let members = self.members(sector);
-        let last = sector.after.wrapping_add(sector.span);
-        Vec::from_iter((!members.is_empty()).then_some((members, last)))
-    }
-
     /// Divides a sector among children. Returns the members of each part, of which the first is
     /// the child, and the last position of that part.
     pub(crate) fn split(self, sector: Sector) -> Vec<(Range<usize>, u64)> {

@@ -46,12 +46,7 @@ pub(super) fn cover(
     cx: &mut Cx,
 ) -> Vec<Child> {
     let mut children = Vec::new();
-    let parts = if item.has_one_child {
-        ring.undivided(sector)
-    } else {
-        ring.split(sector)
-    };
-    for (mut members, last) in parts {
+    for (mut members, last) in ring.split(sector) {
         let mut child = ring.get(members.start);
         let mut untried = NEIGHBOURS;
         while members.len() > 1 {
@@ -64,10 +59,7 @@ pub(super) fn cover(
                 .map(|index| ring.get(index))
                 .filter(|member| !cx.is_ailing(member.profile.addr))
                 .take(untried);
-            // An undivided range is not shortened by a bypass, so that would recurse once for each suspect in a row.
-            let is_skipped = item.has_one_child && forwarding_delay(child, links, cx).is_none();
-            let yields_range =
-                shares_position || is_skipped || is_slower(child, successors, links, cx);
+            let yields_range = shares_position || is_slower(child, successors, links, cx);
             if !yields_range {
                 break;
             }
@@ -84,10 +76,6 @@ pub(super) fn cover(
         if forwarding_delay(child, links, cx).is_some() {
             copy.span = rest.span;
             copy.members = members.len() as u32 - 1;
-            if item.has_one_child {
-                // Bypassing a child that merely knows fewer members would repeat the whole broadcast.
-                copy.members = copy.members.min(1);
-            }
         } else {
             copy.is_bypass = true;
             children.extend(cover(rest, &copy, ring, links, cx));

@@ -114,13 +114,3 @@ fn a_starved_member_hands_back_the_range_of_a_parent_that_missed_its_declaration
     let report = Model::draw_with_sick_members(seed, None).run(seed);
     assert!(report.held(), "{report}");
 }
-
-#[test]
-fn neighbours_that_share_a_thin_link_get_their_declarations_out() {
-    let text = "lasts = '80s'
-        cluster = { nodes = 60, joined = true }
-        expect.pairs = true
-        work = [{ every = '1s', until = '72s', event.payload = 100 }]
-        fault = [{ for = '72s', link = { bytes_per_second = 4000, queue = 4000, side = '31..34' } }]";
-    holds(text, 8);
-}
