@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the published figures, by running the commands that the manual prints above its tables.
 
-    tests/figures/measure.py                       # everything: about two hours and 10 GiB, on an idle machine
+    tests/figures/measure.py                       # everything: about three hours and 10 GiB, on an idle machine
     tests/figures/measure.py crash-detection       # one section; --list names them
     tests/figures/measure.py --tiny --programs target/debug    # only shows that the commands work
 

@@ -39,7 +39,8 @@ Only what the healthy members, the bystanders, see of each other counts.
   false          times that a bystander marks a healthy member as failed
   flaps          times that a sick member returns from failed at a bystander, per minute
   verdict        passed: no check failed, `false` is 0, `max` is finite, p99 is at most 200 ms (400 ms from 1,000 nodes
-                 on), and `detect` is at most 1.5 times the median of `calm`. Only a baseline judges the other figures.
+                 on), and `detect` is at most 1.5 times that of `calm`, in the median and in the slowest run.
+                 Only a baseline judges the other figures.
                  A missed target with --beside fails only its row
 ";
 
@@ -109,13 +110,14 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
         Some(Ok((Row::of(job, &report, watch), report)))
     })?;
     let mut rows = Vec::new();
-    let mut calm = f64::INFINITY;
+    let mut calm_times = Vec::new();
     for (job, runs) in jobs.iter().zip(results) {
+        let mut times = Vec::from_iter(runs.iter().map(|(row, _)| row.detected_after));
+        times.sort_by(f64::total_cmp);
         if job.case == CALM {
-            let mut times = Vec::from_iter(runs.iter().map(|(row, _)| row.detected_after));
-            times.sort_by(f64::total_cmp);
-            calm = rank(&times, 0.5);
+            calm_times.clone_from(&times);
         }
+        let calm = calm_reference(&times, &calm_times);
         for (mut row, report) in runs {
             row.judge(&report, calm, &mut findings);
             rows.push(row);
@@ -168,6 +170,19 @@ fn jobs(args: &Args) -> Result<Vec<Job<'_>>, BadInput> {
         }
     }
     Ok(jobs)
+}
+
+/// Returns the calm time of detection with which the runs of a case are compared. Both lists ascend.
+///
+/// The wait for a first probe is random, so a calm run can itself take almost 1.5 times its median. Medians are
+/// therefore compared with each other, and single runs with the slowest calm one.
+fn calm_reference(times: &[f64], calm: &[f64]) -> f64 {
+    let median = rank(calm, 0.5);
+    if rank(times, 0.5) > MAX_SLOWDOWN * median {
+        median
+    } else {
+        rank(calm, 1.0)
+    }
 }
 
 /// Returns a quantile of ascending times, which may be infinite. Without any, it is infinite too.
@@ -322,6 +337,13 @@ mod tests {
         ] {
             assert_eq!(row.missed_targets(4.0).len(), wanted, "{:?}", row.cells());
         }
+    }
+
+    #[test]
+    fn a_slow_median_is_compared_with_the_calm_median_and_one_slow_run_with_the_slowest() {
+        let calm = [4.0, 4.0, 6.0];
+        assert_eq!(calm_reference(&[4.0, 6.1, 7.0], &calm), 4.0);
+        assert_eq!(calm_reference(&[4.0, 4.0, 10.0], &calm), 6.0);
     }
 
     #[test]
