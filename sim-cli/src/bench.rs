@@ -18,7 +18,7 @@ use serf_sim::scenario::{Cluster, Report, quantile};
 use serf_sim_report::table::percentile;
 use serf_sim_report::table::{TOO_FEW, counted, seconds, table};
 use serf_sim_report::withheld::{WITHHELD, Withheld, legend};
-use serf_sim_report::{Samples, distributions};
+use serf_sim_report::{Samples, distributions_with_remarks};
 
 use self::withheld::{NOT_PLOTTED, remarks};
 use crate::arguments::{bench_seeds, count, jobs, pair, pairs_text};
@@ -394,5 +394,5 @@ fn plot(rows: &[Row]) -> String {
             None => charts.push((row.what, vec![line])),
         }
     }
-    distributions("serf-sim bench", &charts, &remarks(rows))
+    distributions_with_remarks("serf-sim bench", &charts, &remarks(rows))
 }

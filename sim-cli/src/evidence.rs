@@ -63,7 +63,8 @@ impl Evidence {
         let mut page = Page::new(name, scenario, report, self.chronicle.as_ref(), repeat);
         page.chain = self.chain.as_ref();
         let withheld = Withheld::of(&scenario.model());
-        page.sections.push(sides::html(&self.sides, &withheld));
+        page.sections
+            .push(sides::html_without(&self.sides, &withheld));
         let touching = self.chain.as_ref().map(|chain| chain.faults.clone());
         if let Some(faults) = self.causes.clone().or(touching) {
             page.blamed = faults;

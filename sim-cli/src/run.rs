@@ -9,7 +9,7 @@ use serf_sim::World;
 use serf_sim::check::Check;
 use serf_sim::scenario::{Report, TAIL, Trial};
 use serf_sim_report::beside::{Beside, caveats};
-use serf_sim_report::harm::of_run;
+use serf_sim_report::harm::of_run_without;
 use serf_sim_report::sides;
 use serf_sim_report::table::{
     TOO_FEW, columns, heading, is_of_sides, number, optional, percentile, rank, seconds, table,
@@ -120,9 +120,9 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     } else {
         let withheld = Withheld::of(&scenario.model());
         summarize(&scenario, &report, &withheld, took);
-        out!("{}", sides::text(&evidence.sides, &withheld));
+        out!("{}", sides::text_without(&evidence.sides, &withheld));
         if let Some(beside) = &beside {
-            out!("\n{}", beside.table(&report, &withheld));
+            out!("\n{}", beside.table_without(&report, &withheld));
         }
         for caveat in caveats(&scenario.model(), &report, beside.as_ref()) {
             outln!("\n{caveat}");
@@ -205,7 +205,7 @@ fn summarize(scenario: &Trial, report: &Report, withheld: &Withheld, took: f64) 
         outln!("{}", report.about);
     }
     outln!("{}\n", heading(&report.to_string()));
-    out!("{}", harm::paragraph(&of_run(report, withheld)));
+    out!("{}", harm::paragraph(&of_run_without(report, withheld)));
     // The speed is not deterministic, so it is only shown on a terminal.
     if std::io::stderr().is_terminal() {
         let speed = report.simulated * report.nodes as f64 / took.max(1e-9);

@@ -53,8 +53,13 @@ pub fn caveats(main: &Model, report: &Report, beside: Option<&Beside>) -> Vec<St
 }
 
 impl Beside {
-    /// Returns the name of each statistic with its value in both runs, harms first. `withheld` is of the main run.
-    pub fn rows(&self, main: &Report, withheld: &Withheld) -> Vec<Vec<String>> {
+    /// Returns the name of each statistic with its value in both runs, harms first.
+    pub fn rows(&self, main: &Report) -> Vec<Vec<String>> {
+        self.rows_without(main, &Withheld::default())
+    }
+
+    /// Like [`rows`](Self::rows), but leaves out the figures of the main run that are withheld.
+    pub fn rows_without(&self, main: &Report, withheld: &Withheld) -> Vec<Vec<String>> {
         let both = [main.totals(), self.report.totals()];
         let withheld = [withheld, &Withheld::of(&self.scenario.model())];
         let mut names = Vec::new();
@@ -83,8 +88,16 @@ impl Beside {
     }
 
     /// Formats the rows for the terminal.
-    pub fn table(&self, main: &Report, withheld: &Withheld) -> String {
-        table(["", "this run", &self.label], self.rows(main, withheld))
+    pub fn table(&self, main: &Report) -> String {
+        self.table_without(main, &Withheld::default())
+    }
+
+    /// Like [`table`](Self::table), but leaves out the figures of the main run that are withheld.
+    pub fn table_without(&self, main: &Report, withheld: &Withheld) -> String {
+        table(
+            ["", "this run", &self.label],
+            self.rows_without(main, withheld),
+        )
     }
 }
 

@@ -8,8 +8,13 @@ use crate::withheld::Withheld;
 /// The harm of a run that never converged.
 pub const NO_AGREEMENT: &str = "views did not agree between the last fault and the end";
 
-/// Returns one line for each harm in a run that is not withheld.
-pub fn of_run(report: &Report, withheld: &Withheld) -> Vec<String> {
+/// Returns one line for each harm in a run.
+pub fn of_run(report: &Report) -> Vec<String> {
+    of_run_without(report, &Withheld::default())
+}
+
+/// Like [`of_run`], but leaves out the harms that are withheld.
+pub fn of_run_without(report: &Report, withheld: &Withheld) -> Vec<String> {
     let shown = HARMS.iter().filter(|name| !withheld.has(name));
     let counted = shown.filter_map(|name| {
         let count = report.tally(name).filter(|count| *count > 0)?;

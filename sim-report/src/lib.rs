@@ -20,4 +20,6 @@ pub mod sides;
 pub mod table;
 pub mod withheld;
 
-pub use run::{Page, Samples, Variation, Zoom, distributions, variations};
+pub use run::{
+    Page, Samples, Variation, Zoom, distributions, distributions_with_remarks, variations,
+};

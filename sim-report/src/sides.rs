@@ -20,7 +20,12 @@ at the nodes to which its sender had a path: median and maximum for events, maxi
 const MOST_ROWS: usize = 30;
 
 /// Renders the figures for a terminal, or nothing if there are none.
-pub fn text(sides: &[Side], withheld: &Withheld) -> String {
+pub fn text(sides: &[Side]) -> String {
+    text_without(sides, &Withheld::default())
+}
+
+/// Like [`text`], but leaves out the figures that are withheld.
+pub fn text_without(sides: &[Side], withheld: &Withheld) -> String {
     if sides.is_empty() {
         return String::new();
     }
@@ -33,7 +38,12 @@ pub fn text(sides: &[Side], withheld: &Withheld) -> String {
 }
 
 /// Renders the figures as a section of a page, or nothing if there are none.
-pub fn html(sides: &[Side], withheld: &Withheld) -> String {
+pub fn html(sides: &[Side]) -> String {
+    html_without(sides, &Withheld::default())
+}
+
+/// Like [`html`], but leaves out the figures that are withheld.
+pub fn html_without(sides: &[Side], withheld: &Withheld) -> String {
     if sides.is_empty() {
         return String::new();
     }

@@ -140,10 +140,7 @@ pub(crate) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
             ),
             ("noticed by the last healthy member", lines(|row| &row.full)),
         ];
-        write(
-            path,
-            &distributions("serf-sim bench lifeguard", &charts, &[]),
-        )?;
+        write(path, &distributions("serf-sim bench lifeguard", &charts))?;
     }
     Ok(verdict)
 }

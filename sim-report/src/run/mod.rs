@@ -170,7 +170,7 @@ impl<'a> Page<'a> {
         }
         list(
             "Users would have noticed",
-            &harm::of_run(self.report, &self.withheld),
+            &harm::of_run_without(self.report, &self.withheld),
         ) + &list("What happened", &story::sentences(self))
             + &list("Remarks", &remarks)
             + &list(
@@ -228,7 +228,7 @@ impl<'a> Page<'a> {
             escaped(&beside.label),
             grid(
                 ["", "this run", &beside.label],
-                beside.rows(self.report, &self.withheld)
+                beside.rows_without(self.report, &self.withheld)
             )
         )
     }
@@ -302,7 +302,16 @@ impl<'a> Page<'a> {
 pub type Samples<'a> = Vec<(String, &'a [f64])>;
 
 /// Renders a page of latency distributions, one per title, with one line per name.
-pub fn distributions(title: &str, charts: &[(&str, Samples<'_>)], remarks: &[String]) -> String {
+pub fn distributions(title: &str, charts: &[(&str, Samples<'_>)]) -> String {
+    distributions_with_remarks(title, charts, &[])
+}
+
+/// Like [`distributions`], with a list of remarks below the charts.
+pub fn distributions_with_remarks(
+    title: &str,
+    charts: &[(&str, Samples<'_>)],
+    remarks: &[String],
+) -> String {
     let charts: String = charts
         .iter()
         .map(|(title, lines)| panels::distributions(title, lines))
