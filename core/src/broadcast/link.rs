@@ -201,6 +201,7 @@ impl Link {
         self.adjust_window(queueing, flight, cx);
         self.timeouts = 0;
         self.unanswered_since = None;
+        let is_in_use = cx.now.since(self.last_progress) < cx.params.probe_interval;
         let index = self.in_flight.iter().position(|packet| packet.seq == seq);
         if index.is_none_or(|index| index == 0) {
             self.last_progress = cx.now;
@@ -210,7 +211,10 @@ impl Link {
         if !items.is_empty() {
             self.losses = 0;
         }
-        self.shrink_if_idle();
+        // Repair opens links to many peers, and uses most of them only once. The others keep their buffers until a reap.
+        if !is_in_use {
+            self.shrink_if_idle();
+        }
         items
     }
 
@@ -347,8 +351,8 @@ impl Link {
         }
     }
 
-    /// Frees the buffers. Repair opens links to many peers, and uses most of them only once.
-    fn shrink_if_idle(&mut self) {
+    /// Frees the buffers if nothing is queued or in flight.
+    pub(super) fn shrink_if_idle(&mut self) {
         if self.idle_since().is_some() {
             self.queue.shrink_to_fit();
             self.in_flight.shrink_to_fit();

@@ -272,6 +272,7 @@ impl Links {
     pub(super) fn reap(&mut self, cx: &Cx) {
         let recent = |at: Instant, probes| cx.now.since(at) < cx.params.probe_interval * probes;
         self.by_peer.retain(|_, link| {
+            link.shrink_if_idle();
             link.idle_since()
                 .is_none_or(|at| recent(at, PEER_MEMORY_PROBES))
         });

@@ -99,11 +99,14 @@ impl GossipedEvents {
     pub(crate) fn save(&self, until: LamportTime) -> GossipCursor {
         let recent = self.recent.keys().map(|(_, hash)| *hash as u32);
         let restored = self.restored.iter().copied();
+        let mut hashes = Vec::from_iter(recent.chain(restored).take(MAX_RECENT));
+        // A set is quickest to fill in order.
+        hashes.sort_unstable();
         let unclaimed = self.unclaimed.last().map(|(time, _)| time.after(1));
         GossipCursor {
             from: self.start.max(self.floor()),
             until: until.max(unclaimed.unwrap_or_default()),
-            hashes: recent.chain(restored).take(MAX_RECENT).collect(),
+            hashes: hashes.into_iter().collect(),
         }
     }
 

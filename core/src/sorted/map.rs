@@ -1,6 +1,7 @@
 //! The ordered map.
 
 use core::borrow::Borrow;
+use core::cmp::Ordering;
 use core::mem;
 use core::ops::{Bound, RangeBounds};
 
@@ -233,8 +234,21 @@ impl<K: Ord, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        // Finds the last run that does not begin after the key, or else the first.
         let runs = self.0.runs();
+        // Many keys are times or serial numbers, so the end is the most likely place.
+        let end = self.0.end();
+        let Some((last, _)) = runs[end.run].as_slice().last() else {
+            return Err(end);
+        };
+        match last.borrow().cmp(key) {
+            Ordering::Less => return Err(end),
+            Ordering::Equal => {
+                let index = end.index - 1;
+                return Ok(Position { index, ..end });
+            }
+            Ordering::Greater => {}
+        }
+        // Finds the last run that does not begin after the key, or else the first.
         let (mut run, mut end) = (0, runs.len());
         while run + 1 < end {
             let middle = run.midpoint(end);

@@ -74,7 +74,8 @@ impl Label {
             },
             _ => &[],
         };
-        if found == &*self.0 {
+        // Most clusters have no label, and `memcmp` is slow for the dangling pointer of an empty slice.
+        if found.is_empty() && self.0.is_empty() || found == &*self.0 {
             Ok(self.header_len())
         } else if found.is_empty() {
             Err(LabelError::Absent)

@@ -4,6 +4,7 @@
 //! events, whose target names the component. Remote text cannot break a line. The last [`KEPT`] lines of
 //! all levels are retained for monitors, which may want more detail than is printed.
 
+mod clock;
 mod collector;
 
 use std::collections::VecDeque;
@@ -12,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::broadcast;
 
+use clock::Clock;
 use collector::Collector;
 
 pub use crate::monitoring::level::{Level, UnknownLevel};
@@ -84,6 +86,7 @@ struct Shared {
     monitors: broadcast::Sender<Line>,
     format: Format,
     syslog: Option<Syslog>,
+    clock: Clock,
 }
 
 #[derive(Debug)]
@@ -113,6 +116,7 @@ impl Log {
                 monitors: broadcast::Sender::new(KEPT),
                 format,
                 syslog,
+                clock: Clock::default(),
             }),
         }
     }
@@ -203,14 +207,14 @@ impl Log {
 
     /// A line with the present time.
     fn line(&self, level: Level, component: &str, message: &str, fields: &[StoredField]) -> Line {
-        let now = jiff::ZonedDateTime::now();
-        let time = now.strftime("%Y/%m/%d %H:%M:%S");
+        let now = jiff::Timestamp::now();
+        let time = self.shared.clock.local_time(now);
         let text = one_line(message, fields);
         Line {
             level,
             text: format!("{time} [{level}] {component}: {text}").into(),
             printed: (self.shared.format == Format::Json)
-                .then(|| json(&now, level, component, message, fields).into()),
+                .then(|| json(now, level, component, message, fields).into()),
         }
     }
 
@@ -247,7 +251,7 @@ fn one_line(message: &str, fields: &[StoredField]) -> String {
 }
 
 fn json(
-    now: &jiff::ZonedDateTime,
+    now: jiff::Timestamp,
     level: Level,
     component: &str,
     message: &str,
@@ -258,7 +262,7 @@ fn json(
     for (name, value) in fields {
         object.insert((*name).to_owned(), value.as_str().into());
     }
-    let time = format!("{:.3}", now.timestamp());
+    let time = format!("{now:.3}");
     for (name, value) in [
         ("time", time.as_str()),
         ("level", level.as_str()),

@@ -10,6 +10,7 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 use super::allowance::Allowance;
+use super::key::AddressKey;
 use super::records::MAX_PEERS;
 use super::{MAX_LAG_PROBES, PEER_MEMORY_PROBES, TIMEOUT_MARGIN};
 use crate::context::Cx;
@@ -41,7 +42,7 @@ pub(super) struct Ailing {
     /// When a tick has last come late.
     late_tick_at: Option<Instant>,
     /// The timeouts that members have asked for, including this node.
-    declared: SortedMap<SocketAddr, Allowance>,
+    declared: SortedMap<AddressKey, Allowance>,
     /// The delay that this node has last asked for, until it is time to ask again.
     asked: Allowance,
 }
@@ -75,7 +76,7 @@ impl Ailing {
     }
 
     pub(super) fn forget(&mut self, member: SocketAddr) {
-        self.declared.remove(&member);
+        self.declared.remove(&member.into());
     }
 
     fn add(&mut self, round_trip: Duration, weight: u32) {
@@ -100,7 +101,7 @@ impl Cx {
     /// Returns the timeout that a member has asked for; `None` unless it has declared that it is ailing.
     #[inline]
     pub(super) fn declared_delay(&self, member: SocketAddr) -> Option<Duration> {
-        let declared = self.delays.ailing.declared.get(&member)?;
+        let declared = self.delays.ailing.declared.get(&member.into())?;
         Some(declared.at(self.now)).filter(|delay| !delay.is_zero())
     }
 
@@ -155,8 +156,8 @@ impl Cx {
         let delay = delay.max(TIMEOUT_MARGIN).min(timeout);
         let memory = interval * DECLARED_PROBES;
         let declared = &mut self.delays.ailing.declared;
-        if declared.len() < MAX_PEERS || declared.contains_key(&member) {
-            let allowance = declared.entry(member).or_default();
+        if declared.len() < MAX_PEERS || declared.contains_key(&member.into()) {
+            let allowance = declared.entry(member.into()).or_default();
             allowance.raise(delay, memory, self.now);
         }
     }

@@ -16,9 +16,11 @@
 //! - `relays`: the delay of an overloaded relay
 //! - `pings`: the times of pings, for acks that are no longer awaited
 //! - `allowance`: a delay that ends unless it is confirmed
+//! - `key`: an address that is quick to look up
 
 mod ailing;
 mod allowance;
+mod key;
 mod pings;
 mod records;
 mod relays;

@@ -7,6 +7,7 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 use super::allowance::{Allowance, SharedDelay};
+use super::key::AddressKey;
 use super::{PEER_MEMORY_PROBES, Place, TIMEOUT_MARGIN};
 use crate::sorted::SortedMap;
 use crate::time::Instant;
@@ -30,7 +31,7 @@ struct Site {
 #[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Records {
     /// The peers whose last ack was late, unless their site explained that.
-    peers: SortedMap<SocketAddr, Allowance>,
+    peers: SortedMap<AddressKey, Allowance>,
     sites: Vec<Site>,
     /// The longest delay that a site, or two peers, have at present. It is derived from the other fields.
     shared: Allowance,
@@ -40,7 +41,7 @@ impl Records {
     #[inline]
     pub(super) fn of_peer(&self, addr: SocketAddr, now: Instant) -> Duration {
         self.peers
-            .get(&addr)
+            .get(&addr.into())
             .map_or(Duration::ZERO, |peer| peer.at(now))
     }
 
@@ -109,8 +110,8 @@ impl Records {
         now: Instant,
         probe_interval: Duration,
     ) {
-        if self.peers.len() < MAX_PEERS || self.peers.contains_key(&addr) {
-            let peer = self.peers.entry(addr).or_default();
+        if self.peers.len() < MAX_PEERS || self.peers.contains_key(&addr.into()) {
+            let peer = self.peers.entry(addr.into()).or_default();
             // The longer its round trips, the rarer is news from it.
             let memory = probe_interval.max(delay / 2) * PEER_MEMORY_PROBES;
             peer.raise(delay, memory, now);
@@ -141,14 +142,14 @@ impl Records {
         let site = sites.find(|site| site.region == from.region);
         let queue = site.map(|site| core::mem::take(&mut site.queue));
         let was_slow = queue.is_some_and(|queue| !queue.allowance.at(now).is_zero());
-        if self.peers.remove(&from.addr).is_some() || was_slow {
+        if self.peers.remove(&from.addr.into()).is_some() || was_slow {
             self.derive_shared(now);
         }
         was_slow
     }
 
     pub(super) fn forget(&mut self, addr: SocketAddr, now: Instant) {
-        if self.peers.remove(&addr).is_some() {
+        if self.peers.remove(&addr.into()).is_some() {
             self.derive_shared(now);
         }
     }

@@ -173,7 +173,8 @@ const NACK_SINCE: u8 = 4;
 ///   all nacks arrive. Other nodes confirm the suspicion before its maximum timeout.
 #[derive(Debug, Clone, Default)]
 pub struct Lifeguard {
-    probers: SortedMap<usize, Prober>,
+    /// By node.
+    probers: Vec<Prober>,
     lone: LoneFailure,
     blamed_probes: u64,
 }
@@ -189,12 +190,19 @@ struct Prober {
 }
 
 impl Lifeguard {
+    fn prober(&mut self, index: usize) -> &mut Prober {
+        if self.probers.len() <= index {
+            self.probers.resize(index + 1, Prober::default());
+        }
+        &mut self.probers[index]
+    }
+
     fn on_wait(&mut self, world: &World, index: usize, node: &Node) -> Verdict {
         let counters = node.counters();
         let score = node.health_score();
         // Nacks can also arrive over a stream.
         let received = counters.datagram_bytes_received + counters.stream_bytes_received;
-        let prober = self.probers.entry(index).or_default();
+        let prober = self.prober(index);
         let before = *prober;
         prober.score = score;
         prober.probes = counters.probes;
@@ -244,7 +252,7 @@ impl Check for Lifeguard {
         let index = seen.node;
         let node = world.hosts.get(index).and_then(|it| it.node.as_deref());
         match (seen.what, node) {
-            (What::Started { .. }, _) => drop(self.probers.remove(&index)),
+            (What::Started { .. }, _) => *self.prober(index) = Prober::default(),
             (What::Waits { .. }, Some(node)) => self.on_wait(world, index, node)?,
             (What::Event(Event::Member(event)), Some(node))
                 if event.kind == MemberEventKind::Failed =>
