@@ -1,3 +1,4 @@
+mod convergence;
 mod effect;
 mod faults;
 mod required;

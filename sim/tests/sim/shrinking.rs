@@ -39,7 +39,7 @@ fn the_beginning_of_a_scenario_has_no_deadline_for_convergence_of_its_own() {
     // No cluster notices the power loss within a second. By the last fault, it has.
     let text = "lasts = '1h'
         cluster = { nodes = 3, joined = true }
-        fault = [{ at = '1m', power_off.nodes = 2 }, { at = '50m', for = '100ms', pause.nodes = 1 }]
+        fault = [{ at = '1m', power_off.nodes = 2 }, { at = '50m', for = '100ms', crash.nodes = 1 }]
         expect.converged_within = '1s'";
     let model = Trial::parse(text).unwrap().model();
     let (last, report) = model.run_to_failure(1, &mut || true);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fault::Fault;
+use super::fault::{Course, Fault};
 use super::model::Model;
 use crate::check::settling_time;
 
@@ -16,6 +16,18 @@ impl Model {
     /// Returns when the deadline for convergence begins. A negligible fault does not postpone that.
     pub(in crate::scenario) fn converging_from(&self) -> Duration {
         self.end_of(|fault| !self.is_negligible(fault))
+    }
+
+    /// Returns when the last fault or work ends that changes the cluster itself, for example by stopping a node.
+    pub(in crate::scenario) fn changing_until(&self) -> Duration {
+        self.end_of(|fault| !is_hindrance(fault))
+    }
+
+    /// Returns the other faults that can concern the views, unless they are negligible.
+    pub(in crate::scenario) fn hindrances(&self) -> impl Iterator<Item = &Fault> {
+        self.faults.iter().filter(|fault| {
+            is_hindrance(fault) && fault.delays_convergence() && !self.is_negligible(fault)
+        })
     }
 
     /// Returns when the last fault ends for which a run goes on beyond `lasts`. A negligible one that has begun by then
@@ -62,4 +74,9 @@ impl Model {
         let answered = asked.map(|fault| fault.at.0 + answered);
         answered.max().unwrap_or_default().max(settled)
     }
+}
+
+/// Returns `true` if a fault leaves all nodes running.
+fn is_hindrance(fault: &Fault) -> bool {
+    fault.course() == Some(Course::Lasting)
 }

@@ -1,7 +1,7 @@
 //! Decides whether a run has met the expectations of its scenario.
 //!
 //! - `checks`: which checks the expectations add to a world
-//! - `deadlines`, `detection`, `keys`, `marked`, `missing`: the checks of single expectations
+//! - `convergence`, `deadlines`, `detection`, `keys`, `marked`, `missing`: the checks of single expectations
 //! - `evidence`: whether each expectation is met, violated or undecided
 //! - `lasting`, `sides`: the expectations about the time while a network fault lasts
 //! - `outcome`: the expectations about the end of a run
@@ -10,6 +10,7 @@
 //! - `required`: the list of requirements and their results, for reports
 
 mod checks;
+mod convergence;
 mod deadlines;
 mod detection;
 pub(super) mod evidence;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serf_core::sorted::SharedSort as _;
 
+use super::convergence::Convergence;
 use super::evidence::{Evidence, convergence, listed};
 use crate::Failure;
 use crate::hosts::State;
@@ -63,8 +64,13 @@ impl Model {
         let reliable = network.is_usable(&world.params) && network.is_lossless();
         let is_wrong = report.tally(WRONG_VIEWS) > Some(0) && healthy && reliable;
         let has_views = world.hosts.iter().any(|host| host.is_responsive());
+        // Until the run is complete, a later fault may yet turn out to have changed a view.
+        let earlier = world.find_check::<Convergence>().filter(|_| is_complete);
+        let earlier = earlier.and_then(|check| check.account.violation.clone());
         if let Some(Failure { at, found, .. }) = unconverged {
             evidence.account.add_unmet(at, at, found, None);
+        } else if earlier.is_some() {
+            evidence.account.violation = earlier;
         } else if is_complete && is_wrong && self.split(world).is_none() {
             let expected = "all views still agree at the end".to_owned();
             evidence = Evidence::once(world, KEY, expected, Some(world.views().to_string()));

@@ -63,6 +63,7 @@ impl Model {
         self.plan(run.world, run.report.seed);
         self.measure_impact(run.world);
         self.watch_presence(run.world);
+        self.watch_convergence(run.world);
 
         // Faults. They are over once uplinks have drained and leaves have ended.
         run.world.run_for(Duration::ZERO)?;

@@ -16,8 +16,9 @@ use crate::scenario::format::values::units::Span;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Expect {
-    /// All views are correct within this time after the last fault ends and uplink queues drain. In an
-    /// audit with a heal step, it counts from the last moment within it at which a node was saturated.
+    /// All views are correct within this time after the last fault ends and uplink queues drain. A fault that
+    /// changes no view adds only the time for which it holds nodes up. In an audit with a heal step, it counts
+    /// from the last moment within it at which a node was saturated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub converged_within: Option<Span>,
     /// No healthy node marks a healthy, reachable node as failed.
