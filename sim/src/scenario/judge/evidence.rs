@@ -54,6 +54,14 @@ fn kept_by<T: Check>(world: &World, account: impl Fn(&T) -> Account) -> Account 
     world.find_check().map(account).unwrap_or_default()
 }
 
+/// Says with a violation that `expect.except` would accept it.
+fn exceptable(mut account: Account) -> Account {
+    if let Some(violation) = &mut account.violation {
+        violation.found += EXCEPT;
+    }
+    account
+}
+
 /// Returns what a failure of `converged_within` has expected.
 pub(in crate::scenario) fn convergence(bound: Duration) -> String {
     format!("all views agree within {bound:?} of the last fault")
@@ -71,10 +79,7 @@ impl Model {
             });
         };
         if expect.no_false_failure {
-            let mut account = kept_by(world, FalseFailures::account);
-            if let Some(violation) = &mut account.violation {
-                violation.found += EXCEPT;
-            }
+            let account = exceptable(kept_by(world, FalseFailures::account));
             add(
                 "no_false_failure",
                 FalseFailures::NONE.to_owned(),
@@ -95,7 +100,7 @@ impl Model {
                 "missing_at_once",
                 Missing::requirement(most),
                 "views of a joined cluster",
-                kept_by(world, Missing::account),
+                exceptable(kept_by(world, Missing::account)),
             );
         }
         if let Some(bound) = expect.caught_up_within {
@@ -103,7 +108,9 @@ impl Model {
                 "caught_up_within",
                 format!("returning nodes catch up on events within {bound}"),
                 "returning nodes that receive the events that they missed",
-                kept_by(world, |check: &Delivery| check.catch_up_account(world)),
+                exceptable(kept_by(world, |check: &Delivery| {
+                    check.catch_up_account(world)
+                })),
             );
         }
         if let Some(bound) = expect.detected_within {
@@ -114,13 +121,23 @@ impl Model {
                 violation.found += &format!("; the slowest detection took {slowest:.3} s");
             }
             let expected = format!("crashes are noticed within {bound}");
-            add("detected_within", expected, "detected crashes", account);
+            add(
+                "detected_within",
+                expected,
+                "detected crashes",
+                exceptable(account),
+            );
         }
         if expect.pairs {
             let account = kept_by(world, |check: &Pairs| check.close(world));
             report.set(Pairs::NAME, PAIRS_JUDGED, account.met);
             let subjects = "work or crashes between healthy pairs";
-            add("pairs", Pairs::NAME.to_owned(), subjects, account);
+            add(
+                "pairs",
+                Pairs::NAME.to_owned(),
+                subjects,
+                exceptable(account),
+            );
         }
         all.extend(self.key_evidence(world));
         all.extend(self.settling_evidence(world, report));

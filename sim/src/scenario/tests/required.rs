@@ -112,3 +112,16 @@ fn how_long_events_took_is_always_known() {
         );
     }
 }
+
+#[test]
+fn a_failure_says_how_to_except_a_node() {
+    let text = "lasts = '90s'\ncluster = { nodes = 12, joined = true }
+        fault = [{ at = '5s', power_off.nodes = 3 }, { at = '4s', for = '30s', pause.nodes = 1 }]";
+    for expectation in ["detected_within = '20s'", "missing_at_once = 1"] {
+        let text = format!("{text}\nexpect.{expectation}");
+        let wrong = Trial::parse(&text).expect("it is valid").run(0).failure;
+        let found = wrong.expect("the paused node violates it").found;
+        assert!(found.contains("`expect.except`"), "{found}");
+        held(&format!("{text}\nexpect.except = 1"));
+    }
+}
