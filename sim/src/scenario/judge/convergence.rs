@@ -140,7 +140,9 @@ impl Convergence {
     /// Judges that a node has only now changed its mind about a member.
     fn judge(&mut self, seen: &Observation<'_>, member: &Member, status: &str) {
         let since = self.changed.max(self.lingered);
-        if self.agreed > since || seen.at <= since + self.bound {
+        // What follows an agreement after all faults, such as the crashes of fresh work, is for the phases to judge.
+        let is_over = self.later.iter().all(|fault| fault.restart() < self.agreed);
+        if is_over || self.agreed > since || seen.at <= since + self.bound {
             return;
         }
         // The former name of a node has no index.
@@ -188,9 +190,7 @@ impl Check for Convergence {
             }
             _ => return Ok(()),
         };
-        if !self.later.is_empty() {
-            self.judge(seen, &change.member, status);
-        }
+        self.judge(seen, &change.member, status);
         Ok(())
     }
 

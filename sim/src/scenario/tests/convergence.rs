@@ -71,3 +71,14 @@ fn a_harmless_fault_excuses_neither_slow_healing_nor_an_unnoticed_partition() {
     let healed = format!("{{ at = '5s', for = '100s', partition.side = '0..4' }}, {pause}");
     assert_late(&run(&healed, "1ms"), 105.001);
 }
+
+#[test]
+fn the_faults_of_fresh_work_have_no_deadline_for_convergence() {
+    let text = "lasts = '1m'
+         cluster = { nodes = 8, joined = true }
+         fault = [{ at = '5s', for = '1s', crash.nodes = 3 }, { at = '30s', for = '100ms', pause.nodes = 1 }]
+         expect = { converged_within = '1s', recovers = true }";
+    // With this seed, the fresh work includes a crash that takes six seconds to notice.
+    let report = Trial::parse(text).expect("it is valid").run(0);
+    assert!(report.held(), "{report}");
+}
