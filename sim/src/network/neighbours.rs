@@ -30,7 +30,13 @@ impl Network {
 
     /// Returns `true` if there is a partition, or a link that loses every packet.
     pub(crate) fn has_dead_links(&self) -> bool {
-        self.is_cut() || self.links.iter().any(|link| link.loss == Ratio::ALWAYS)
+        self.dead_links() > 0
+    }
+
+    /// Returns the number of partitions, and of kinds of links that lose every packet.
+    pub(crate) fn dead_links(&self) -> usize {
+        let dead = self.links.iter().filter(|link| link.loss == Ratio::ALWAYS);
+        self.cuts.len() + dead.count()
     }
 
     /// Returns `true` if all traffic passes both ways without loss, and a round trip takes half of the probe

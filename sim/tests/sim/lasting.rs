@@ -235,6 +235,21 @@ fn a_node_that_is_slightly_slow_neither_prevents_nor_ends_the_verdict() {
 }
 
 #[test]
+fn only_a_cut_of_a_probe_interval_begins_the_time_to_settle_again() {
+    let flaps = |down| {
+        format!(
+            "{{ at = '11s', for = '110s', link = {{ side = 6, other = 7, loss = 1, flap = {{ down = '{down}', up = '3s' }} }} }}"
+        )
+    };
+    let (brief, long) = (flaps("100ms"), flaps("1s"));
+    let with = |within, fault| [("expect.settles_within", within), ("fault.1", fault)];
+    fails_with(&with("4s", &brief), "but lists it as alive");
+    let report = run(&with("100s", &brief));
+    assert!(report.held(), "{report}");
+    fails_with(&with("100s", &long), "there are lasting faults");
+}
+
+#[test]
 fn an_outage_of_a_node_begins_the_time_to_settle_again() {
     let paused = ("fault.1", "{ at = '90s', for = '2s', pause.nodes = 7 }");
     fails_with(

@@ -19,7 +19,7 @@ pub(crate) enum Relation {
 /// The connections between the running nodes at one moment.
 ///
 /// Nodes that the network treats alike form a class, so its size depends on the faults, not on the cluster.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Graph {
     /// The class of each node that is up.
     classes: Vec<Option<usize>>,

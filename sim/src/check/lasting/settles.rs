@@ -7,6 +7,7 @@ use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Side};
 
 use super::arrivals::{Arrivals, Journey, WorkKind};
 use super::graph::{Graph, Relation};
+use super::steady::Steady;
 use crate::check::{Check, Observation, Operation, Tally, Verdict, Violation, What};
 use crate::world::{Duty, Excuse, Symptom, World};
 
@@ -29,10 +30,12 @@ pub(crate) struct Settles {
     /// The number of journeys that have been judged since the cluster settled.
     position: usize,
     /// Whether a scenario states it. The run then goes on after a violation, and a fault that delays a node
-    /// counts only if it causes an outage.
+    /// or cuts a link counts only if it causes an outage.
     is_stated: bool,
     /// The time of the last change, or the end of the last such outage.
     changed: Instant,
+    /// For a stated time, the network since that change. It is filled in when it is first needed.
+    steady: Option<Steady>,
     counts_refusals: bool,
     violation: Option<Violation>,
     seconds: u64,
@@ -108,19 +111,33 @@ impl Settles {
     }
 
     /// Returns `true` if the time to settle begins again.
-    fn is_change(&self, seen: &Observation<'_>) -> bool {
+    fn is_change(&mut self, seen: &Observation<'_>) -> bool {
         match seen.what {
-            What::Network(_) | What::Started { .. } => !seen.world.is_negligible,
+            What::Network(_) | What::Started { .. } if seen.world.is_negligible => false,
+            What::Network(_) => !self
+                .steady
+                .as_mut()
+                .is_some_and(|it| it.tolerates(seen.world)),
+            What::Started { .. } => true,
             What::Done(operation) if self.is_stated && !changes_cluster(operation) => false,
             What::Done(_) => seen.world.hosts[seen.node].disturbed == seen.at,
             _ => false,
         }
     }
 
-    /// Begins the time to settle again if a node has kept its inputs waiting for a probe interval.
+    /// Begins the time to settle again if a cut has lasted, or a node has kept its inputs waiting, for a probe interval.
     fn notice_outages(&mut self, world: &World) {
         if !self.is_stated {
             return;
+        }
+        if let Some(cut_at) = self.steady.as_ref().and_then(|it| it.outage(world)) {
+            self.changed = self.changed.max(cut_at);
+            self.settled = None;
+            self.steady = None;
+        }
+        if self.steady.is_none() {
+            self.changed = self.changed.max(world.network.disturbed);
+            self.steady = Some(Steady::of(world));
         }
         let since = self.changed;
         let hosts = world.hosts.iter().filter(|host| host.is_up());
@@ -134,7 +151,13 @@ impl Settles {
 
     /// Returns when the world last changed, if the network has a fault and no running node rules out a verdict.
     fn unchanged_since(&self, world: &World) -> Option<Instant> {
-        let mut since = world.network.disturbed;
+        let (mut since, has_fault) = match &self.steady {
+            Some(steady) => (self.changed, steady.has_fault),
+            None => (
+                world.network.disturbed,
+                !world.network.significant().is_usable(&world.params),
+            ),
+        };
         for host in world.hosts.iter() {
             let (is_regular, changed) = if self.is_stated {
                 (!host.leaving && !host.refused, self.changed)
@@ -146,7 +169,7 @@ impl Settles {
             }
             since = since.max(changed).max(host.ended);
         }
-        (!world.network.significant().is_usable(&world.params)).then_some(since)
+        has_fault.then_some(since)
     }
 
     fn judge_observation(&mut self, seen: &Observation<'_>) -> Verdict {
@@ -158,6 +181,9 @@ impl Settles {
         }
         if is_change {
             self.changed = seen.at;
+            // A brief cut can follow before the next sample.
+            let is_network = self.is_stated && matches!(seen.what, What::Network(_));
+            self.steady = is_network.then(|| Steady::of(world));
         }
         let Some(graph) = &self.settled else {
             return Ok(());
@@ -185,7 +211,10 @@ impl Settles {
             }
             self.arrivals = Arrivals::new(self.counts_refusals, self.is_stated);
             self.position = 0;
-            let graph = self.settled.insert(Graph::of(world));
+            let steady = self.steady.as_ref().map(|it| it.graph.clone());
+            let graph = self
+                .settled
+                .insert(steady.unwrap_or_else(|| Graph::of(world)));
             judge_views(world, graph)
                 .map_err(|found| format!("after {:?}, {found}", self.within))?;
         }
