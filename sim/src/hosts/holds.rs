@@ -49,6 +49,11 @@ impl Holds {
         self.latest.until = self.latest.until.min(now);
     }
 
+    /// Returns for how long the present hold has lasted. There must be one.
+    pub(crate) fn held_for(&self, now: Instant) -> Duration {
+        now.since(self.latest.from)
+    }
+
     /// Returns the holds that have ended after `since` or still last, newest first.
     pub(crate) fn after(&self, since: Instant, now: Instant) -> impl Iterator<Item = Gap> {
         let latest = Gap {

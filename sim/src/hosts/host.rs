@@ -101,7 +101,7 @@ pub(crate) struct Host {
     pub(crate) holds: Holds,
     /// Whether the fault `starve` concerns it. Its commands then wait for the end of any pause.
     pub(crate) is_starved: bool,
-    /// The commands that wait for the end of a negligible pause, or for the next slice of a starved process.
+    /// The commands that wait for the end of a brief pause, or for the next slice of a starved process.
     pub(crate) commands: Vec<Op>,
     /// Whether the node has an admission rule.
     pub(crate) has_rule: bool,

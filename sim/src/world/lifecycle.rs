@@ -290,6 +290,7 @@ impl World {
         if self.state(node) != State::Paused {
             return;
         }
+        self.drop_work_in_outage(node);
         self.record_operation(node, Operation::Resume);
         self.hosts[node].state = State::Running;
         self.hosts[node].update_holds(self.engine.now());

@@ -26,6 +26,7 @@ mod observers;
 mod operations;
 #[cfg(feature = "internal")]
 mod own_sockets;
+mod paused;
 mod running;
 mod setup;
 mod truth;
@@ -78,6 +79,8 @@ pub struct World {
     /// Set while a negligible fault is being scheduled or applied. It disturbs no node and no network, so
     /// the checks go on as if it were not there.
     pub(crate) is_negligible: bool,
+    /// Whether work waits for the end of a pause that is shorter than a probe interval.
+    pub(crate) delays_work: bool,
     /// When the network changes to another seed, and that seed.
     branch: Option<(Instant, u64)>,
 }
@@ -97,6 +100,7 @@ impl World {
             grace: Grace::default(),
             excuses: Excuses::default(),
             is_negligible: false,
+            delays_work: false,
             branch: None,
         }
     }

@@ -181,13 +181,9 @@ impl World {
         if self.defers(&op) {
             return;
         }
-        // A negligible pause delays the application as well, and must not make its work vanish.
-        if let Some(node) = commanded(&op)
-            && self.state(node) == State::Paused
-            && (self.hosts[node].is_awake() || self.hosts[node].is_starved)
-        {
-            return self.hosts[node].commands.push(op);
-        }
+        let Some(op) = self.unless_paused(op) else {
+            return;
+        };
         match op {
             Op::Start(node) => self.start(node),
             Op::Crash(node) => self.crash(node),
@@ -280,21 +276,5 @@ impl World {
                 drop(self.send(node, &self.name(to).clone(), &payload))
             }
         }
-    }
-}
-
-/// Returns the node that an operation gives a command to, which fails unless the node is running.
-const fn commanded(op: &Op) -> Option<usize> {
-    match *op {
-        Op::UserEvent { node, .. }
-        | Op::Query { node, .. }
-        | Op::WriteState { node, .. }
-        | Op::Send { node, .. }
-        | Op::SetTags { node, .. }
-        | Op::Keys { node, .. }
-        | Op::SetKeyring { node, .. }
-        | Op::ForceLeave { node, .. }
-        | Op::Leave(node) => Some(node),
-        _ => None,
     }
 }

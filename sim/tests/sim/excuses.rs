@@ -182,6 +182,16 @@ fn members_are_missing_from_the_first_moment_and_between_two_samples() {
 }
 
 #[test]
+fn work_waits_for_the_end_of_a_pause_that_is_no_outage() {
+    let keys = "fault = [{ at = '6s', for = '80s', stutter = { nodes = 0, stops = '60ms', runs = '940ms' } }]
+        work = [{ from = '6020ms', every = '1s', event.nodes = 0 }]
+        expect.delivered_to_all_within = '50ms'";
+    let report = run(FAR.split("work").next().unwrap(), keys);
+    assert_eq!(report.failure.as_ref().map(|it| it.at < 7.0), Some(true));
+    assert_eq!(report.faults.get("work_dropped_in_pauses"), None);
+}
+
+#[test]
 fn work_that_a_paused_node_never_sends_is_counted() {
     let text = "lasts = '20s'
         cluster = { nodes = 3, joined = true }

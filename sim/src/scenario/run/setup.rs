@@ -153,6 +153,7 @@ impl Model {
     /// Schedules all faults and all work. Each entry has its own generator, seeded by its content
     /// and not by its position, so that removing one changes no other.
     pub(in crate::scenario) fn plan(&self, world: &mut World, seed: u64) {
+        world.delays_work = !self.expect.audit;
         for fault in &self.faults {
             let rng = &mut draws(seed, fault);
             world.is_negligible = self.is_negligible(fault);
