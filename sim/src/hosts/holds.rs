@@ -25,19 +25,18 @@ impl Gap {
 pub(crate) struct Holds {
     /// Its end may lie in the future.
     latest: Gap,
-    /// Oldest first. Each is longer than all later ones, because a later and longer one stands for it.
+    /// Oldest first. A brief one is left out if a later one is as long, and so stands for it.
     earlier: Vec<Gap>,
 }
 
 impl Holds {
-    /// Records that inputs wait from `now` on, at least `until` then.
-    pub(crate) fn hold(&mut self, now: Instant, until: Instant) {
+    /// Records that inputs wait from `now` on, at least `until` then. A hold of the length `outage` is always remembered.
+    pub(crate) fn hold(&mut self, now: Instant, until: Instant, outage: Duration) {
         if self.latest.until < now {
             let ended = self.latest;
-            let kept = self
-                .earlier
-                .partition_point(|gap| gap.length() > ended.length());
-            self.earlier.truncate(kept);
+            let is_covered =
+                |gap: &mut Gap| gap.length() <= ended.length() && gap.length() < outage;
+            while self.earlier.pop_if(is_covered).is_some() {}
             self.earlier.push(ended);
             self.latest.from = now;
         }
@@ -72,11 +71,12 @@ mod tests {
     #[test]
     fn adjacent_holds_are_one_and_repeated_ones_do_not_add_up() {
         let at = Instant::from_millis;
+        let outage = Duration::from_secs(1);
         let mut holds = Holds::default();
-        holds.hold(at(10), at(20));
-        holds.hold(at(20), at(40));
+        holds.hold(at(10), at(20), outage);
+        holds.hold(at(20), at(40), outage);
         for from in (50..5_000).step_by(2) {
-            holds.hold(at(from), Instant::FAR_FUTURE);
+            holds.hold(at(from), Instant::FAR_FUTURE, outage);
             holds.release(at(from + 1));
         }
         let longest = |since| holds.after(at(since), at(5_000)).map(Gap::length).max();

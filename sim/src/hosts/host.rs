@@ -241,7 +241,8 @@ impl Host {
     /// Starts or ends a hold, after a fault of the host has begun or ended.
     pub(crate) fn update_holds(&mut self, now: Instant) {
         if self.is_up() && !self.is_reading() {
-            self.holds.hold(now, Instant::FAR_FUTURE);
+            self.holds
+                .hold(now, Instant::FAR_FUTURE, self.params.probe_interval);
         } else {
             self.holds.release(now);
         }
@@ -355,7 +356,11 @@ impl Host {
         if self.slowed {
             let added = per_input.saturating_sub(self.processing.per_input);
             let wait = Duration::from_nanos(added.saturating_mul(self.backlog.len() as u64));
-            self.holds.hold(engine.now(), engine.now() + wait);
+            self.holds.hold(
+                engine.now(),
+                engine.now() + wait,
+                self.params.probe_interval,
+            );
         }
         self.working = true;
         let node = index as u32;

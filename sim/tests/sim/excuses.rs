@@ -355,3 +355,16 @@ fn a_brief_pause_long_after_a_query_does_not_excuse_it() {
     let report = run(TWELVE, keys);
     assert!(found(&report).contains("did not answer"), "{report}");
 }
+
+#[test]
+fn later_pauses_do_not_hide_the_outage_that_has_met_a_query() {
+    for bound in ["5s", "20s"] {
+        let keys = format!(
+            "work = [{{ from = '5100ms', until = '6s', every = '1s', query = {{ nodes = 0, timeout = '1s' }} }}]
+             fault = [{{ at = '5s', for = '16s', stutter = {{ nodes = 1, stops = '1500ms', runs = '2500ms' }} }}]
+             expect.answered_by_all_within = '{bound}'"
+        );
+        let report = run(TWELVE, &keys);
+        assert!(report.held(), "{bound}: {report}");
+    }
+}
