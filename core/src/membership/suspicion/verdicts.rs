@@ -125,6 +125,10 @@ impl Members {
         let is_few = self.has_few_suspects();
         let wanted = if is_few { verdicts.len() } else { 1 };
         let count = wanted.min(self.pings.available(cx).div_ceil(2));
+        // An earlier batch has used up the limit, and its members say nothing about these.
+        if is_few && count == 0 {
+            return self.defer_round(verdicts, &by, cx.params.probe_timeout, cx);
+        }
         let mut pinged = Vec::with_capacity(count);
         for _ in 0..count {
             let index = cx.id() % verdicts.len() as u64;

@@ -116,6 +116,19 @@ fn a_suspect_that_is_old_or_has_just_returned_delays_no_early_verdict() {
 }
 
 #[test]
+fn a_verdict_waits_for_its_ping_while_others_have_used_up_the_limit() {
+    let gone: Vec<usize> = (10..26).collect();
+    let mut cluster = suspected(&[&gone[..], &[7]].concat(), 2 * WARNING);
+    cluster.down.extend(&gone);
+    receive(&mut cluster, 0, &gone, VERDICT);
+    cluster.run(SECOND * 11 / 20);
+    receive(&mut cluster, 0, &[7], VERDICT);
+    cluster.run(SECOND * 7 / 10);
+    assert_eq!(failed_at_node_0(&cluster), gone);
+    assert!(!cluster.kinds(0, 7).contains(&MemberEventKind::Failed));
+}
+
+#[test]
 fn many_verdicts_are_verified_by_a_sample() {
     let members: Vec<usize> = (10..50).collect();
     for (are_silent, failed) in [(true, &members[..]), (false, &[])] {
