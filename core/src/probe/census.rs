@@ -2,8 +2,8 @@
 //!
 //! Probes alone would take minutes: a few nodes share all the work, and Lifeguard takes their failures for
 //! their own slowness. So when neither a member nor any helper answers, the node pings random members until a
-//! dozen *witnesses* have answered. A side with one member in k sends 12 k pings per node, which is 12 for
-//! each member of the cluster, whatever the size of the side.
+//! dozen *witnesses* have answered. A side with one member in k needs 12 k pings per node, which is 12 for
+//! each member of the cluster, whatever the size of the side. The steps grow fourfold, so it can send four times that.
 //!
 //! If the witnesses keep answering, this node neither stalls nor loses packets. It then pings the silent
 //! members once more, and suspects them. A node without a witness suspects none: the fault is probably its own.

@@ -26,7 +26,7 @@ const MEMBERS_PER_UNRELATED_SUSPECT: usize = 200;
 const MEMBERS_PER_SICK_MEMBER: usize = 8;
 const MAX_SICK_MEMBERS: usize = 4;
 
-/// The members that have refuted late, returned alone or declared themselves ailing within `flap_timeout`, and when.
+/// The members that have refuted late, returned alone or first, or declared themselves ailing within `flap_timeout`, and when.
 /// Their next suspicion is no news about the network.
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Flapping(SortedMap<Slot, Instant>);
@@ -61,7 +61,7 @@ impl Members {
     }
 
     /// Handles a failed member that is alive again. Several at once end a partition, unless they are ailing. One that
-    /// returns alone, and has not restarted, flaps.
+    /// returns without a predecessor, and has not restarted, counts as flapping.
     pub(crate) fn on_return(&mut self, slot: Slot, has_restarted: bool, cx: &mut Cx) {
         if !self.is_ailing(slot, cx) {
             cx.on_return(slot, self.table.live());
