@@ -106,6 +106,7 @@ impl World {
         // Held messages have already been handed to the operating system.
         self.sockets().release(node);
         self.hosts[node].stop(state, self.engine.now());
+        self.hosts[node].commands.clear();
         for input in self.sockets().close_all(node) {
             match input {
                 Occurrence::Datagram { payload, .. } => self.network.buffers.give(payload),

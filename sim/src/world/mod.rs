@@ -4,6 +4,7 @@
 //! - `running`, `dispatch`: running for a time or until a condition holds; the main loop
 //! - `setup`, `lifecycle`: configuring hosts; starting, stopping and slowing their nodes
 //! - `commands`, `operations`: commands to nodes; network faults and scheduled operations
+//! - `paused`: the commands for a paused node
 //! - `inspect`, `facts`, `truth`: read-only access, for users and for the checks
 //! - `check`, `observation`, `views`: the trait of a check, what it observes, and the judged views
 //! - `excuses`: the one function that releases a node from an obligation, and counts that

@@ -3,7 +3,7 @@
 //! A pause delays the application as well, so only an outage may make its work vanish.
 
 use super::World;
-use crate::engine::Op;
+use crate::engine::event::Op;
 use crate::hosts::State;
 
 impl World {
@@ -39,7 +39,7 @@ impl World {
     }
 }
 
-/// Returns the node that an operation is a command for.
+/// Returns the node that an operation gives a command to, which fails unless the node is running.
 const fn commanded(op: &Op) -> Option<usize> {
     match *op {
         Op::UserEvent { node, .. }
