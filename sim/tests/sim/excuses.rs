@@ -186,8 +186,11 @@ fn work_waits_for_the_end_of_a_pause_that_is_no_outage() {
     let keys = "fault = [{ at = '6s', for = '80s', stutter = { nodes = 0, stops = '60ms', runs = '940ms' } }]
         work = [{ from = '6020ms', every = '1s', event.nodes = 0 }]
         expect.delivered_to_all_within = '50ms'";
-    let report = run(FAR.split("work").next().unwrap(), keys);
-    assert_eq!(report.failure.as_ref().map(|it| it.at < 7.0), Some(true));
+    let report = run(TWELVE, &format!("network.latency = '150ms'\n{keys}"));
+    assert!(
+        report.failure.as_ref().is_some_and(|it| it.at < 7.0),
+        "{report}"
+    );
     assert_eq!(report.faults.get("work_dropped_in_pauses"), None);
 }
 

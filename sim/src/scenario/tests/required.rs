@@ -122,6 +122,8 @@ fn a_failure_says_how_to_except_a_node() {
         let wrong = Trial::parse(&text).expect("it is valid").run(0).failure;
         let found = wrong.expect("the paused node violates it").found;
         assert!(found.contains("`expect.except`"), "{found}");
-        held(&format!("{text}\nexpect.except = 1"));
+        let excepted = Trial::parse(&format!("{text}\nexpect.except = 1"));
+        let report = excepted.expect("it is valid").run(0);
+        assert!(report.held(), "{report}");
     }
 }
