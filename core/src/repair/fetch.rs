@@ -10,6 +10,7 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 use crate::context::Cx;
+use crate::context::peer::PeerId;
 use crate::time::Instant;
 use crate::wire::message::Topic;
 
@@ -44,6 +45,8 @@ pub(super) struct Fetch {
     pub(super) is_partial: bool,
     /// Whether another peer has supplied data since the request.
     pub(super) is_overtaken: bool,
+    /// The link that carries the request, if that lists gaps instead of answering a summary.
+    gap_link: Option<PeerId>,
     /// When the request was sent, and when the first fragment of the delta arrived.
     began: Instant,
     receiving_since: Option<Instant>,
@@ -142,11 +145,31 @@ impl Fetches {
             is_requested: true,
             is_partial,
             is_overtaken: false,
+            gap_link: None,
             began: cx.now,
             receiving_since: None,
             deadline: cx.now + timeout,
         });
         budget
+    }
+
+    /// Notes that the request that has just begun lists gaps, and which link carries it.
+    pub(super) fn on_gap_request(&mut self, topic: Topic, peer: SocketAddr, link: PeerId) {
+        if let Some(index) = self.position(topic, peer) {
+            self.fetches[index].gap_link = Some(link);
+        }
+    }
+
+    /// Stops allowing for lag where an unanswered request for gaps has left its link. An answer follows the ack
+    /// closely, and a peer that does not know this node sends none.
+    pub(super) fn shorten_waits(&mut self, is_sending: impl Fn(PeerId) -> bool, cx: &Cx) {
+        let latest = cx.now + cx.params.probe_interval * SILENCE_PROBES;
+        for fetch in &mut self.fetches {
+            let has_left = fetch.gap_link.is_some_and(|link| !is_sending(link));
+            if has_left && fetch.receiving_since.is_none() {
+                fetch.deadline = fetch.deadline.min(latest);
+            }
+        }
     }
 
     /// Adds a fetch. It replaces the one from the same peer, or else, if there are too many, the first to time out.
@@ -211,6 +234,7 @@ impl Fetches {
             is_requested: false,
             is_partial: false,
             is_overtaken: false,
+            gap_link: None,
             began: cx.now,
             receiving_since: None,
             deadline: cx.now + silence(peer, cx),
@@ -273,5 +297,30 @@ mod tests {
         cx.now = cx.now + cx.params.probe_interval * 2;
         assert_eq!(fetches.in_flight(TOPIC, &cx), 0);
         assert!(fetches.on_delta(TOPIC, peer(3)).is_some());
+    }
+
+    /// Returns whether a request for gaps is still awaited after five probe intervals, while other members lag.
+    fn is_awaited_during_a_lag(is_acknowledged: bool, is_answered: bool) -> bool {
+        let mut cx = Cx::alone(crate::Config::lan());
+        cx.on_lag_warning(cx.params.probe_interval * 2);
+        cx.on_outage();
+        let mut fetches = Fetches::default();
+        fetches.begin(TOPIC, peer(2), 0, false, &cx);
+        fetches.on_gap_request(TOPIC, peer(2), 2);
+        if is_answered {
+            fetches.on_fragment(peer(2), &cx);
+        }
+        for _ in 0..5 {
+            fetches.shorten_waits(|_| !is_acknowledged, &cx);
+            cx.now = cx.now + cx.params.probe_interval;
+        }
+        fetches.in_flight(TOPIC, &cx) > 0
+    }
+
+    #[test]
+    fn a_lag_does_not_prolong_the_wait_for_a_peer_that_ignores_a_request_for_gaps() {
+        assert!(!is_awaited_during_a_lag(true, false));
+        assert!(is_awaited_during_a_lag(false, false));
+        assert!(is_awaited_during_a_lag(true, true));
     }
 }

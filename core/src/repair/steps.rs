@@ -139,6 +139,8 @@ impl RepairHandler<'_> {
 
     /// Asks a peer for the gaps that retransmission has not closed. Those in the state are given up after `timeout`.
     pub(crate) fn request_gaps(&mut self, timeout: Duration) {
+        let is_sending = |link| self.broadcast.is_sending(link);
+        self.repair.fetches.shorten_waits(is_sending, self.cx);
         let age = self.cx.gap_delay();
         let now = self.cx.now;
         let events = self.events.log.gaps(age, now);
@@ -156,6 +158,9 @@ impl RepairHandler<'_> {
             };
             if let Some(peer) = peer {
                 self.send_request(&peer, topic, Request::listing(gaps), 0);
+                self.repair
+                    .fetches
+                    .on_gap_request(topic, peer.dest.addr, peer.id);
             }
         }
         if self.states.has_gaps() {
