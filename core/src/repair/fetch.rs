@@ -42,7 +42,7 @@ pub(super) struct Fetch {
     /// False between two deltas, while the next summary is awaited.
     is_requested: bool,
     /// Whether the request has left out buckets that differ.
-    pub(super) is_partial: bool,
+    is_partial: bool,
     /// Whether another peer has supplied data since the request.
     pub(super) is_overtaken: bool,
     /// The link that carries the request, if that lists gaps instead of answering a summary.
@@ -54,6 +54,13 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
+    /// Returns true if the peer may have more to give after a delta of `bytes` that is not truncated.
+    pub(super) const fn may_have_more(&self, bytes: usize) -> bool {
+        // A request for gaps names only the first of each sender. A large answer counts as a backlog, during which
+        // no checksum would reveal the rest.
+        self.is_partial || self.gap_link.is_some() && bytes >= MIN_BUDGET as usize
+    }
+
     /// Returns the budget that would have taken one probe timeout, after a delta of `bytes`. With the wait for
     /// its first fragment, which is long if other transfers fill the link, it may take twice that.
     fn next_budget(&self, bytes: usize, cx: &Cx) -> u32 {

@@ -293,7 +293,7 @@ impl Repair {
         cx: &Cx,
     ) -> bool {
         let ended = self.fetches.on_delta(topic, peer);
-        let has_more = delta.is_truncated || ended.is_some_and(|it| it.is_partial);
+        let has_more = delta.is_truncated || ended.is_some_and(|it| it.may_have_more(delta.bytes));
         // Without a fetch, this is the late answer to a request that has been sent to another peer.
         let is_overtaken = ended.is_none_or(|it| it.is_overtaken);
         let schedule = &mut self.topics[topic as usize];

@@ -3,8 +3,11 @@
 use alloc::string::ToString;
 
 use super::*;
+use crate::clock::LamportTime;
 use crate::rng::{Purpose, Rng};
-use crate::wire::message::{Hop, HopItem, Payload, RepairMessage, RepairStep, Topic};
+use crate::wire::message::{
+    ChainedEvent, Hop, HopItem, Payload, RepairMessage, RepairStep, Sender, Topic, UserEvent,
+};
 use crate::wire::native::append_item;
 use crate::{CommandError, QueryParams, Wires};
 
@@ -126,6 +129,35 @@ fn an_unresponsive_member_slows_no_sender_and_catches_up_without_streams() {
     cluster.deaf.clear();
     cluster.run(3 * SECOND);
     assert!((0..3).all(|at| cluster.has_numbered(at, 5000)));
+}
+
+#[test]
+fn many_gaps_in_the_events_of_one_sender_are_repaired_together() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    let sender = Sender {
+        name: None,
+        sent: None,
+    };
+    // Six of these events just fill the first delta, which is therefore not truncated.
+    for (n, every) in [(0, 1), (1, 7)] {
+        cluster.nodes[n].handle_tick(cluster.now);
+        for time in (every..=140_u64).step_by(every as usize) {
+            let name = (time - 1).to_string();
+            let chained = ChainedEvent {
+                origin: 7,
+                previous: LamportTime::new(time - 1),
+                event: UserEvent {
+                    ltime: LamportTime::new(time),
+                    name: &name,
+                    payload: &[0; 350],
+                    coalesce: false,
+                },
+            };
+            cluster.nodes[n].spreader().on_tree_event(&chained, sender);
+        }
+    }
+    cluster.run(SECOND);
+    assert!(cluster.has_numbered(1, 140));
 }
 
 #[test]
