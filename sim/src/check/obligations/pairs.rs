@@ -20,6 +20,9 @@ const WORK_PROBES: u32 = 2;
 /// Probe intervals until some node has missed an ack of a member. One in 100,000 failures needs more.
 const FIRST_PROBE_PROBES: u32 = 12;
 
+/// The surviving members that are needed to tell a crash from a firewall: one that is refused, and two that confirm it.
+const WITNESSES: usize = 3;
+
 /// Checks what two [healthy](Health) nodes owe each other:
 ///
 /// - Accepted work arrives within two probe intervals and six round trips. If only relays connect the two, it has ten
@@ -38,7 +41,7 @@ pub(crate) struct Pairs {
 struct Crash {
     node: usize,
     at: Instant,
-    /// Whether its host refuses connections, and no other has stopped with it.
+    /// Whether its host refuses connections, enough members survive to see that, and no other has stopped with it.
     is_evident: bool,
     /// The nodes whose deadline has not come yet.
     observers: NodeSet,
@@ -102,11 +105,13 @@ impl Pairs {
         }
         let observers = world.nodes().map(|(node, _)| node);
         let is_observer = |&node: &usize| node != seen.node && world.lists_alive(node, seen.node);
+        let observers: NodeSet = observers.filter(is_observer).collect();
+        let is_refusing = !world.hosts[seen.node].off;
         self.crashes.push(Crash {
             node: seen.node,
             at: seen.at,
-            is_evident: !world.hosts[seen.node].off && self.crashes.is_empty(),
-            observers: observers.filter(is_observer).collect(),
+            is_evident: is_refusing && observers.len() >= WITNESSES && self.crashes.is_empty(),
+            observers,
         });
     }
 
