@@ -158,7 +158,10 @@ impl Pairs {
         let Some(member) = member.filter(|&member| world.hosts[member].is_up()) else {
             return;
         };
-        let members = world.node(observer).map_or(0, Node::alive_count) + 1;
+        // A suspicion has the timeout of the cluster in which it began. An unresponsive member still lists that
+        // cluster, without the members that have joined since.
+        let listed = |node| world.node(node).map_or(0, Node::alive_count);
+        let members = (listed(observer) + 1).min(listed(member));
         let shortest = timeout(&world.hosts[observer].params, members, members);
         let holds = world.hosts[member].holds.after(at - recovery(world), at);
         let silence = holds.map(Gap::length).max().unwrap_or_default();
