@@ -54,6 +54,17 @@ struct Farewell {
     is_acknowledged: bool,
 }
 
+impl Farewell {
+    fn new(members: &Members, cx: &mut Cx) -> Self {
+        Self {
+            seq: cx.take_seq(),
+            order: Order::new(cx.id(), members.table().slots()),
+            fanout: Fanout::new(),
+            is_acknowledged: false,
+        }
+    }
+}
+
 impl Leave {
     /// Begins the leave of a running node. The caller gossips the intent.
     pub(crate) fn begin(members: &Members, cx: &mut Cx) -> Result<Self, CommandError> {
@@ -117,14 +128,15 @@ impl Leave {
     pub(crate) fn depart(&mut self, members: &mut Members, cx: &mut Cx) -> Instant {
         // The wait for replies does not count against the broadcast.
         self.deadline = self.deadline.max(cx.now + cx.params.broadcast_timeout / 2);
-        self.farewell = Some(Farewell {
-            seq: cx.take_seq(),
-            order: Order::new(cx.id(), members.table().slots()),
-            fanout: Fanout::new(),
-            is_acknowledged: false,
-        });
+        self.farewell = Some(Farewell::new(members, cx));
         members.depart(cx);
         self.deadline
+    }
+
+    /// Sends a departure that has a new incarnation. Earlier acks no longer count, and the deadline stays.
+    pub(crate) fn repeat_farewell(&mut self, members: &Members, cx: &mut Cx) {
+        self.farewell = Some(Farewell::new(members, cx));
+        self.send_farewells(members, cx);
     }
 
     /// Sends a round of pings with the departure. A leaving member does not count, because it will stop too.

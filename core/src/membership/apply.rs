@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 
 use super::table::record::{Record, State};
 use super::{Change, Members, Transition};
-use crate::context::Cx;
+use crate::context::{Cx, Phase};
 use crate::event::{Cause, Exclusion};
 use crate::member::{Name, Profile, Slot, Status, Versions};
 use crate::tags::META_LIMIT;
@@ -55,7 +55,11 @@ impl Members {
         };
         let moved = !same_endpoint(record.profile.addr, alive.addr);
         if slot == cx.me {
-            return self.on_alive_about_self(alive, moved, cx);
+            return match cx.phase {
+                Phase::Running => self.on_alive_about_self(alive, moved, cx),
+                Phase::Leaving if !moved => self.outbid_earlier_run(alive, cx),
+                Phase::Leaving | Phase::Stopped => Change::None,
+            };
         }
         let known = record.incarnation;
         if !moved && alive.incarnation <= known {
@@ -175,9 +179,9 @@ impl Members {
         true
     }
 
-    /// Handles an announcement with this node's name.
+    /// Handles an announcement with the name of this node, which is running.
     fn on_alive_about_self(&mut self, alive: &Alive<'_>, moved: bool, cx: &mut Cx) -> Change {
-        let Some(record) = self.table.get(cx.me).filter(|_| cx.is_running()) else {
+        let Some(record) = self.table.get(cx.me) else {
             return Change::None;
         };
         if moved {

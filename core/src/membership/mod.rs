@@ -173,6 +173,8 @@ pub(crate) enum Change {
         claimed: State,
         accuser: Option<Name>,
     },
+    /// This node has raised the incarnation of its departure, which an earlier run had overridden.
+    DepartedAgain,
 }
 
 impl Members {

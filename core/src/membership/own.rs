@@ -4,13 +4,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::table::record::{Record, State};
-use super::{Members, Transition};
+use super::{Change, Members, Transition};
 use crate::context::Cx;
 use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};
 use crate::member::{Profile, release};
 use crate::tags::{self, Tags};
-use crate::wire::message::{Message, RawName};
+use crate::wire::message::{Alive, Message, RawName};
 use crate::wire::remove_batches;
 
 impl Members {
@@ -68,6 +68,23 @@ impl Members {
         let incarnation = self.table.get(cx.me).map_or(0, |own| own.incarnation);
         let state = State::Left;
         self.transition(cx.me, Transition::Gone { state, incarnation }, cx);
+    }
+
+    /// Raises the incarnation of this leaving node above that of an earlier run, whose announcement would otherwise
+    /// override the departure. The node keeps its state.
+    pub(super) fn outbid_earlier_run(&mut self, alive: &Alive<'_>, cx: &mut Cx) -> Change {
+        let own = self.own(cx);
+        let (state, known) = (own.state(), own.incarnation);
+        if alive.incarnation <= known || !self.is_plausible(alive, known, cx) {
+            return Change::None;
+        }
+        let incarnation = alive.incarnation.saturating_add(1);
+        if state.is_live() {
+            self.transition(cx.me, Transition::Alive { incarnation }, cx);
+            return Change::None;
+        }
+        self.transition(cx.me, Transition::Gone { state, incarnation }, cx);
+        Change::DepartedAgain
     }
 
     /// Returns `true`, and counts it, if a message shows that its packet is meant for an earlier owner of this

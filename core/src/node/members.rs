@@ -216,6 +216,11 @@ impl Node {
                 self.detector.adjust_health(1, &mut self.cx);
                 self.repair_handler().plan_catch_up();
             }
+            Change::DepartedAgain => {
+                if let Some(leave) = &mut self.leave {
+                    leave.repeat_farewell(&self.members, &mut self.cx);
+                }
+            }
         }
     }
 

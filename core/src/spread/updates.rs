@@ -22,7 +22,10 @@ impl Spreader<'_> {
             | Change::Confirmed { slot, by }
             | Change::Gone { slot, by, .. } => (slot, by, source),
             Change::RefutedHere { .. } => (self.cx.me, me, Source::Local),
-            Change::None | Change::Claimed { .. } | Change::Intent { .. } => return,
+            Change::None
+            | Change::Claimed { .. }
+            | Change::Intent { .. }
+            | Change::DepartedAgain => return,
         };
         let uses_batches = uses_batches(self.members, self.cx);
         // Only gossip needs confirmations. With batches, every node verifies the verdict instead.

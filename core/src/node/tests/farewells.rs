@@ -34,6 +34,31 @@ fn a_leave_that_reaches_no_member_is_incomplete() {
 }
 
 #[test]
+fn a_departure_outbids_an_announcement_of_an_earlier_run() {
+    for has_departed in [false, true] {
+        let mut cluster = Cluster::joined(3, Config::lan());
+        let node = &cluster.nodes[0];
+        let earlier_run = packet(&Message::Alive(Alive {
+            incarnation: 9,
+            ..node.members.own(&node.cx).alive()
+        }));
+        cluster.nodes[0].leave(cluster.now).unwrap();
+        while has_departed && cluster.status(1, 0) != Some(Status::Left) {
+            cluster.run(SECOND / 100);
+        }
+        for n in 0..2 {
+            cluster.nodes[n].handle_datagram(addr(2), &earlier_run, cluster.now);
+        }
+        cluster.run(10 * SECOND);
+        assert_eq!(cluster.completions(), [(0, true)]);
+        for n in 1..3 {
+            let member = cluster.nodes[n].member("node-0").unwrap();
+            assert_eq!((member.status(), member.incarnation()), (Status::Left, 10));
+        }
+    }
+}
+
+#[test]
 fn a_departure_waits_for_a_slow_reply_and_takes_no_request_meanwhile() {
     let mut cluster = Cluster::joined(3, Config::lan());
     cluster.request(0, 1, b"a", Duration::MAX);
