@@ -145,13 +145,18 @@ impl Health {
     /// Returns an excuse if many members have been sick since shortly before `at`, as `origin` sees them. Work depends on
     /// others to forward it, and a failure on others to confirm it.
     ///
-    /// A member counts if it is unhealthy, or if it has a poor path although it is in the same region. One that is cut off does not.
+    /// A member counts if it is unhealthy, if it has a poor path although it is in the same region, or if it shares no key
+    /// with `origin`. One that is cut off does not.
     pub(super) fn epidemic(&self, world: &World, origin: usize, at: Instant) -> Option<Excuse> {
         let region = |node| world.node(node)?.local().tags().remove("region");
+        let lacks_key = |node: usize| {
+            !world.have_common_key(origin, node) && world.network.are_neighbours(origin, node)
+        };
         let is_sick = |&node: &usize| {
             let ailment = self.ailment(world, node, at);
             matches!(ailment, Some(Excuse::Unhealthy | Excuse::Unresponsive))
                 || self.was_poor(world, origin, node, at) && region(origin) == region(node)
+                || lacks_key(node)
         };
         let sick = world.running().filter(is_sick).count();
         (sick * SICK_SHARE > world.running().count()).then_some(Excuse::ManySick)
