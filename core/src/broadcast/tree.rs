@@ -54,10 +54,14 @@ pub(super) fn cover(
             // A sector cannot separate two members at one position, so this node sends to both.
             let shares_position = next.profile.position == child.profile.position;
             // If the first member's neighbours are slow too, so is the path to all of them.
-            // The delay of an ailing member says nothing about the path to its neighbours.
+            // An ailing member says nothing about that path, and neither does a silent one beside a child that answers.
+            let shows_path = |member: &&Record| {
+                !cx.is_ailing(member.profile.addr)
+                    && (is_silent(child, links) || !is_silent(member, links))
+            };
             let successors = (members.start + 1..members.end)
                 .map(|index| ring.get(index))
-                .filter(|member| !cx.is_ailing(member.profile.addr))
+                .filter(shows_path)
                 .take(untried);
             let yields_range = shares_position || is_slower(child, successors, links, cx);
             if !yields_range {
@@ -82,8 +86,7 @@ pub(super) fn cover(
         }
         copy.is_near = copy.is_bypass && ring.distance(members.start, cx.me) <= NEAR;
         // A silent suspect is probably dead, and otherwise recovers by repair.
-        let is_silent = || links.get(child.profile.id).is_some_and(Link::is_silent);
-        if child.state() == State::Alive || !is_silent() {
+        if child.state() == State::Alive || !is_silent(child, links) {
             let own_site = site(child.profile.position);
             let is_entry = copy.members > 0 && site(ring.position(members.start + 1)) == own_site;
             children.push(Child {
@@ -108,6 +111,10 @@ fn is_slower<'a>(
     let beats = |other| other * SLOW_FACTOR + TIMEOUT_MARGIN < delay;
     beats(Duration::ZERO)
         && successors.any(|other| forwarding_delay(other, links, cx).is_some_and(beats))
+}
+
+fn is_silent(member: &Record, links: &Links) -> bool {
+    links.get(member.profile.id).is_some_and(Link::is_silent)
 }
 
 /// Returns the delay of the link to a member; `None` if the member should not forward.

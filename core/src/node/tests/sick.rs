@@ -103,3 +103,29 @@ fn hosts_that_were_replaced_without_leaving_make_no_minority() {
     cluster.run(DETECTION);
     assert_eq!(cluster.nodes[0].reachability().side, crate::Side::Minority);
 }
+
+/// Returns a cluster in which node 0 has bypassed the first members of the range from 1 to 7. They are `down`, but
+/// its links to those that seem `slow` are no longer silent, and hold an event that is 150 ms old.
+fn with_slow_children(down: Range<usize>, slow: Range<usize>) -> Cluster {
+    let mut cluster = Cluster::joined(30, Config::lan());
+    cluster.down.extend(down);
+    cluster.send(0, "first");
+    cluster.run(Duration::from_millis(150));
+    let node = &mut cluster.nodes[0];
+    for n in slow {
+        let slot = node.members.table().find((&name(n)).into()).unwrap();
+        let id = node.members.get(slot).unwrap().profile.id;
+        node.broadcast.on_return(id);
+    }
+    cluster
+}
+
+#[test]
+fn a_slow_child_is_passed_over_although_its_neighbours_are_slow_or_silent() {
+    let mut cluster = with_slow_children(1..4, 1..3);
+    cluster.send(0, "second");
+    cluster.run(Duration::from_millis(10));
+    for at in 4..30 {
+        assert_eq!(cluster.event_names(at), ["first", "second"], "at {at}");
+    }
+}
