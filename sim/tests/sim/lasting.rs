@@ -285,3 +285,22 @@ fn a_query_with_a_tag_filter_is_judged_too() {
     let filtered = ("work.0.filter_tags", "{ role = '.*' }");
     fails_with(&[&MUTE[..], &[filtered]].concat(), "has no response from");
 }
+
+#[test]
+fn a_leave_a_link_that_is_mostly_down_and_a_query_within_a_cut_violate_nothing() {
+    for fault in [
+        "at = '20s', leave.nodes = 7",
+        "at = '120s', for = '60s', link = { side = 7, other = '4..7', loss = 1, flap = { down = '990ms', up = '10ms' } }",
+        "at = '120s', for = '900ms', partition.side = 7",
+    ] {
+        let text = format!(
+            "lasts = '400s'
+             cluster = {{ nodes = 8, joined = true }}
+             fault = [{{ at = '5s', partition.side = '0..4' }}, {{ {fault} }}]
+             work = [{{ from = '120010ms', until = '121s', every = '5s', query = {{ nodes = 6, timeout = '500ms' }} }}]
+             expect.settles_within = '100s'"
+        );
+        let report = Trial::parse(&text).unwrap().run(0);
+        assert!(report.held(), "{fault}: {report}");
+    }
+}

@@ -125,7 +125,7 @@ impl Settles {
         }
     }
 
-    /// Begins the time to settle again if a cut has lasted, or a node has kept its inputs waiting, for a probe interval.
+    /// Begins the time to settle again if a cut is no longer brief, or a node has kept its inputs waiting for a probe interval.
     fn notice_outages(&mut self, world: &World) {
         if !self.is_stated {
             return;
@@ -194,7 +194,7 @@ impl Settles {
         if is_change {
             self.judge_work(world)?;
             self.settled = None;
-        } else {
+        } else if !self.is_query_during_cut(seen) {
             let is_due =
                 |node| graph.has_path(seen.node, node) && world.lists_alive(seen.node, node);
             self.arrivals.observe(seen, &is_due);
@@ -202,9 +202,18 @@ impl Settles {
         Ok(())
     }
 
+    /// Returns `true` for the start of a query that may time out before a brief cut heals.
+    fn is_query_during_cut(&self, seen: &Observation<'_>) -> bool {
+        matches!(seen.what, What::Addressed { .. })
+            && self.steady.as_ref().is_some_and(Steady::is_cut)
+    }
+
     fn judge_second(&mut self, world: &World) -> Verdict {
         self.notice_outages(world);
         if self.settled.is_none() {
+            if let Some(steady) = &mut self.steady {
+                steady.refresh(world);
+            }
             let since = self.unchanged_since(world);
             if since.is_none_or(|since| world.now() < since + self.within) {
                 return Ok(());
