@@ -76,6 +76,8 @@ pub(super) struct Convergence {
     lingered: Instant,
     /// The last sample at which all views were correct.
     agreed: Instant,
+    /// The same for the views of the nodes that were not held.
+    agreed_if_awake: Instant,
     /// By node: when it was last marked as failed while it ran, unless that has been taken back.
     marked: Vec<Option<Instant>>,
     pub(super) account: Account,
@@ -119,8 +121,9 @@ impl Convergence {
         }
     }
 
-    /// Returns for how long the later faults have held up either node.
-    fn delay(&self, world: &World, nodes: [usize; 2], since: Instant) -> Duration {
+    /// Returns for how long the later faults have held up either node. If the two have to meet, that can depend on any
+    /// other, such as a seed.
+    fn delay(&self, world: &World, nodes: [usize; 2], must_meet: bool, since: Instant) -> Duration {
         let mut total = Duration::ZERO;
         let mut reached = since;
         for fault in &self.later {
@@ -130,26 +133,30 @@ impl Convergence {
                 reached = reached.max(until);
             }
         }
-        let holds = nodes
-            .iter()
-            .flat_map(|&node| world.hosts[node].holds.after(since, world.now()));
+        let holds = (0..world.len())
+            .filter(|node| must_meet || nodes.contains(node))
+            .flat_map(|node| world.hosts[node].holds.after(since, world.now()));
         let longest = holds.map(|gap| gap.until.since(gap.from.max(since))).max();
         total + longest.unwrap_or_default()
     }
 
     /// Judges that a node has only now changed its mind about a member.
-    fn judge(&mut self, seen: &Observation<'_>, member: &Member, status: &str) {
+    fn judge(&mut self, seen: &Observation<'_>, member: &Member, is_alive: bool) {
         let since = self.changed.max(self.lingered);
         // What follows an agreement after all faults, such as the crashes of fresh work, is for the phases to judge.
-        let is_over = self.later.iter().all(|fault| fault.restart() < self.agreed);
+        let is_over = self
+            .later
+            .iter()
+            .all(|fault| fault.restart() < self.agreed_if_awake);
         if is_over || self.agreed > since || seen.at <= since + self.bound {
             return;
         }
         // The former name of a node has no index.
         let nodes = [seen.node, seen.index_of(member).unwrap_or(seen.node)];
-        let delay = self.delay(seen.world, nodes, since);
+        let delay = self.delay(seen.world, nodes, is_alive, since);
         let due = since + self.bound + delay;
         if due < seen.at && self.account.would_keep(due, seen.at) {
+            let status = if is_alive { "alive" } else { "failed" };
             let found = format!(
                 "{} listed {} as {status} only {:.3} s after the last fault that changed a view, which was over \
                  at {:.3} s; later faults had held these two up for {:.3} s",
@@ -173,24 +180,24 @@ impl Check for Convergence {
         };
         let member = seen.index_of(&change.member);
         let probe = seen.world.params.probe_interval;
-        let status = match change.kind {
+        let is_alive = match change.kind {
             MemberEventKind::Failed => {
                 if let Some(member) = member.filter(|&it| seen.world.hosts[it].is_up()) {
                     *grown(&mut self.marked, member) = Some(seen.at);
                     // A fault that ends is to blame only if this is taken back.
                     self.restart_after(|it| it.until.is_none() && it.explains(seen.at, probe));
                 }
-                "failed"
+                false
             }
             MemberEventKind::Join => {
                 if let Some(at) = member.and_then(|it| grown(&mut self.marked, it).take()) {
                     self.restart_after(|fault| fault.explains(at, probe));
                 }
-                "alive"
+                true
             }
             _ => return Ok(()),
         };
-        self.judge(seen, &change.member, status);
+        self.judge(seen, &change.member, is_alive);
         Ok(())
     }
 
@@ -206,11 +213,13 @@ impl Check for Convergence {
         for host in world.hosts.iter() {
             self.lingered = self.lingered.max(host.ended).max(host.started);
         }
-        // The truth leaves out the views of paused nodes, which may yet be wrong.
-        let mut hosts = world.hosts.iter();
-        let has_all_views = hosts.all(|host| host.is_responsive() || !host.is_up());
-        if has_all_views && Truth::of(world).is_shared(world) {
-            self.agreed = world.now();
+        if Truth::of(world).is_shared(world) {
+            self.agreed_if_awake = world.now();
+            // The truth leaves out the views of paused nodes, which may yet be wrong.
+            let mut hosts = world.hosts.iter();
+            if hosts.all(|host| host.is_responsive() || !host.is_up()) {
+                self.agreed = world.now();
+            }
         }
     }
 }

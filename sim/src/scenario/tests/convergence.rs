@@ -82,3 +82,23 @@ fn the_faults_of_fresh_work_have_no_deadline_for_convergence() {
     let report = Trial::parse(text).expect("it is valid").run(0);
     assert!(report.held(), "{report}");
 }
+
+#[test]
+fn a_paused_seed_delays_all_and_an_endless_pause_gives_fresh_work_no_deadline() {
+    let cold = "lasts = '100s'
+        cluster = { nodes = 8, cold = true }
+        fault = [{ for = '20s', pause.nodes = 0 }]
+        expect.converged_within = '15s'";
+    let endless = "lasts = '1m'
+        cluster = { nodes = 8, joined = true }
+        fault = [
+            { at = '1s', pause.nodes = 2 },
+            { at = '5s', for = '1s', crash.nodes = 3 },
+            { at = '30s', for = '100ms', pause.nodes = 1 },
+        ]
+        expect = { converged_within = '1s', recovers = true }";
+    for text in [cold, endless] {
+        let report = Trial::parse(text).expect("it is valid").run(0);
+        assert!(report.held(), "{report}");
+    }
+}
