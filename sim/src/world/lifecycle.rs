@@ -95,6 +95,8 @@ impl World {
     }
 
     pub(super) fn kill(&mut self, node: usize) {
+        self.drop_waiting_work(node);
+        self.hosts[node].commands.clear();
         self.record_operation(node, Operation::Crash);
         self.hosts.prepare_crash(node, &self.directory);
         self.stop(node, State::Down);
@@ -106,7 +108,6 @@ impl World {
         // Held messages have already been handed to the operating system.
         self.sockets().release(node);
         self.hosts[node].stop(state, self.engine.now());
-        self.hosts[node].commands.clear();
         for input in self.sockets().close_all(node) {
             match input {
                 Occurrence::Datagram { payload, .. } => self.network.buffers.give(payload),

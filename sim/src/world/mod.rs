@@ -176,6 +176,7 @@ impl World {
     }
 
     fn sample(&mut self) {
+        self.drop_work_in_outages();
         self.hosts.note_reunions(self.engine.now());
         self.hosts
             .note_saturation(&self.directory, self.engine.now());

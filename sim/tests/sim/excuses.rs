@@ -371,3 +371,14 @@ fn later_pauses_do_not_hide_the_outage_that_has_met_a_query() {
         assert!(report.held(), "{bound}: {report}");
     }
 }
+
+#[test]
+fn waiting_work_is_counted_if_its_node_never_resumes() {
+    for end in ["", ", { at = '5950ms', crash.nodes = 1 }"] {
+        let keys = format!(
+            "fault = [{{ at = '5s', pause.nodes = 1 }}{end}]
+             work = [{{ from = '5100ms', until = '5900ms', every = '100ms', event.nodes = 1 }}]"
+        );
+        assert_eq!(run(TWELVE, &keys).faults["work_dropped_in_pauses"], 8);
+    }
+}
