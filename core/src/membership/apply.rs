@@ -54,14 +54,17 @@ impl Members {
             return Change::None;
         };
         let moved = !same_endpoint(record.profile.addr, alive.addr);
+        let known = record.incarnation;
         if slot == cx.me {
-            return match cx.phase {
+            let phase = cx.phase;
+            return match phase {
                 Phase::Running => self.on_alive_about_self(alive, moved, cx),
-                Phase::Leaving if !moved => self.outbid_earlier_run(alive, cx),
+                Phase::Leaving if !moved && self.is_plausible(alive, known, cx) => {
+                    self.outbid_earlier_run(alive.incarnation, cx)
+                }
                 Phase::Leaving | Phase::Stopped => Change::None,
             };
         }
-        let known = record.incarnation;
         if !moved && alive.incarnation <= known {
             return Change::None;
         }
@@ -113,12 +116,15 @@ impl Members {
         let Some(record) = self.table.get(slot) else {
             return Change::None;
         };
-        let is_own = slot == cx.me;
-        if is_own && !cx.is_running() || leaps(incarnation, record.incarnation, MAX_LEAP - 1, cx) {
+        if leaps(incarnation, record.incarnation, MAX_LEAP - 1, cx) {
             return Change::None;
         }
-        if is_own {
-            return self.refute(State::Alive, incarnation, None, cx);
+        if slot == cx.me {
+            return match cx.phase {
+                Phase::Running => self.refute(State::Alive, incarnation, None, cx),
+                Phase::Leaving => self.outbid_earlier_run(incarnation, cx),
+                Phase::Stopped => Change::None,
+            };
         }
         let before = record.state();
         self.mark_alive(slot, before, incarnation, cx);

@@ -10,7 +10,7 @@ use crate::error::CommandError;
 use crate::event::{Cause, MemberEventKind};
 use crate::member::{Profile, release};
 use crate::tags::{self, Tags};
-use crate::wire::message::{Alive, Message, RawName};
+use crate::wire::message::{Message, RawName};
 use crate::wire::remove_batches;
 
 impl Members {
@@ -72,13 +72,13 @@ impl Members {
 
     /// Raises the incarnation of this leaving node above that of an earlier run, whose announcement would otherwise
     /// override the departure. The node keeps its state.
-    pub(super) fn outbid_earlier_run(&mut self, alive: &Alive<'_>, cx: &mut Cx) -> Change {
+    pub(super) fn outbid_earlier_run(&mut self, earlier: u32, cx: &mut Cx) -> Change {
         let own = self.own(cx);
         let (state, known) = (own.state(), own.incarnation);
-        if alive.incarnation <= known || !self.is_plausible(alive, known, cx) {
+        if earlier <= known {
             return Change::None;
         }
-        let incarnation = alive.incarnation.saturating_add(1);
+        let incarnation = earlier.saturating_add(1);
         if state.is_live() {
             self.transition(cx.me, Transition::Alive { incarnation }, cx);
             return Change::None;
