@@ -21,12 +21,15 @@ from testbed.ailments import STARVED_RUNS, STARVED_STOPS
 # The faults last until the run ends, and how the cluster copes is the result.
 UNCHECKED = 'expect={ unchecked=["agreement", "false-failures"] }'
 
+# What HashiCorp's agent spends on a packet, as `agent/benches/figures.py` measures it. The default is that of ours.
+HASHICORP_PER_INPUT = "91us"
+
 
 def millis(seconds: float) -> str:
     return f'"{seconds * 1000:.0f}ms"'
 
 
-def faults(sickness: Sickness, lasts: int) -> list[str]:
+def faults(sickness: Sickness, lasts: int, is_hashicorp: bool) -> list[str]:
     found = [f'at="{SITE_SETTLING}s", power_off.nodes={sickness.victim}']
     if sickness.distant:
         found.append(f'link={{ side={list(sickness.distant)}, other="all", latency={millis(DISTANCE)} }}')
@@ -38,6 +41,8 @@ def faults(sickness: Sickness, lasts: int) -> list[str]:
         at = RELAY_STARVES_AT if sickness.halves else 0
         least, most = map(millis, STARVED_STOPS)
         times = f"runs={millis(STARVED_RUNS)}, stops={{ from={least}, to={most} }}"
+        if is_hashicorp:
+            times += f', per_input="{HASHICORP_PER_INPUT}"'
         found.append(f'at="{at}s", for="{lasts - at}s", starve={{ nodes={list(sickness.starved)}, {times} }}')
     return found
 
@@ -45,7 +50,8 @@ def faults(sickness: Sickness, lasts: int) -> list[str]:
 def sick(simulator: Simulator, name: str, seed: int) -> Samples:
     sickness = Sickness.named(name, simulator.size)
     lasts = SITE_SETTLING + LIMIT
-    settings = [f"fault.{nth}={{ {fault} }}" for nth, fault in enumerate(faults(sickness, lasts))]
+    chosen = faults(sickness, lasts, is_hashicorp="config.preset=hashicorp" in simulator.settings)
+    settings = [f"fault.{nth}={{ {fault} }}" for nth, fault in enumerate(chosen)]
     work = f'work=[{{ every="1s", until="{lasts}s", event.nodes={sickness.senders()} }}]'
     with tempfile.TemporaryDirectory() as directory:
         trace = Path(directory) / "trace"
