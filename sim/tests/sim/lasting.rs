@@ -304,3 +304,17 @@ fn a_leave_a_link_that_is_mostly_down_and_a_query_within_a_cut_violate_nothing()
         assert!(report.held(), "{fault}: {report}");
     }
 }
+
+#[test]
+fn a_brief_cut_does_not_excuse_a_query_that_outlasts_it() {
+    let text = "lasts = '200s'
+        cluster = { nodes = 8, joined = true }
+        fault = [{ at = '5s', partition.side = '0..4' }, { at = '120s', for = '900ms', partition.side = 1 }]
+        work = [{ from = '120010ms', until = '121s', every = '5s', query.nodes = 0 }]
+        expect.settles_within = '100s'";
+    let run = |keys: &[(&str, &str)]| Trial::parse_with(text, keys).unwrap().run(0);
+    let report = run(&[]);
+    assert!(report.held(), "{report}");
+    let mute = run(&[("config.query_response_size_limit", "1")]);
+    assert!(mute.to_string().contains("has no response from"), "{mute}");
+}

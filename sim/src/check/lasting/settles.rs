@@ -202,9 +202,15 @@ impl Settles {
         Ok(())
     }
 
-    /// Returns `true` for the start of a query that may time out before a brief cut heals.
+    /// Returns `true` for the start of a query that may time out before a brief cut has healed and it is sent again.
     fn is_query_during_cut(&self, seen: &Observation<'_>) -> bool {
-        matches!(seen.what, What::Addressed { .. })
+        let What::Addressed { params, .. } = seen.what else {
+            return false;
+        };
+        let cut_and_retry = 2 * seen.world.params.probe_interval;
+        params
+            .timeout
+            .is_some_and(|timeout| timeout < cut_and_retry)
             && self.steady.as_ref().is_some_and(Steady::is_cut)
     }
 
