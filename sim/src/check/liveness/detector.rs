@@ -7,6 +7,7 @@ use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, Node,
 
 use super::lone_failure::{LoneFailure, timeout};
 use crate::check::{Check, Observation, Tally, Verdict, What};
+use crate::rows::grown;
 use crate::world::{Duty, Excuse, World};
 
 /// The number of nodes that are followed.
@@ -190,19 +191,12 @@ struct Prober {
 }
 
 impl Lifeguard {
-    fn prober(&mut self, index: usize) -> &mut Prober {
-        if self.probers.len() <= index {
-            self.probers.resize(index + 1, Prober::default());
-        }
-        &mut self.probers[index]
-    }
-
     fn on_wait(&mut self, world: &World, index: usize, node: &Node) -> Verdict {
         let counters = node.counters();
         let score = node.health_score();
         // Nacks can also arrive over a stream.
         let received = counters.datagram_bytes_received + counters.stream_bytes_received;
-        let prober = self.prober(index);
+        let prober = grown(&mut self.probers, index);
         let before = *prober;
         prober.score = score;
         prober.probes = counters.probes;
@@ -252,7 +246,7 @@ impl Check for Lifeguard {
         let index = seen.node;
         let node = world.hosts.get(index).and_then(|it| it.node.as_deref());
         match (seen.what, node) {
-            (What::Started { .. }, _) => *self.prober(index) = Prober::default(),
+            (What::Started { .. }, _) => *grown(&mut self.probers, index) = Prober::default(),
             (What::Waits { .. }, Some(node)) => self.on_wait(world, index, node)?,
             (What::Event(Event::Member(event)), Some(node))
                 if event.kind == MemberEventKind::Failed =>
