@@ -39,6 +39,7 @@ scenarios_hold! {
     a_single_helper_does_not_slow_the_search_for_a_relay: "68001689-rare-relay",
     two_survivors_owe_no_fast_crash_detection: "2046-crash-among-three",
     newcomers_do_not_lengthen_a_suspicion: "2313-growth-during-a-suspicion",
+    a_pause_continues_the_silence_of_a_partition: "20763-pause-after-a-partition",
     a_redial_brings_back_a_path: "48-one-stream-to-one-peer",
     an_event_waits_for_the_gossip_interval_of_its_sender: "62000668-own-gossip-interval",
     a_partition_loses_no_event_silently: "both-sides-send",

@@ -7,7 +7,7 @@ use serf_core::{Event, Instant, MemberEventKind};
 
 use super::{Claim, History, Standing, Terms};
 use crate::check::{Observation, Settles, What};
-use crate::hosts::Host;
+use crate::hosts::{Gap, Host};
 use crate::network::Network;
 use crate::node_set::NodeSet;
 use crate::world::{Excuse, World};
@@ -117,6 +117,22 @@ impl Health {
             .networks
             .gaps(at - recovery(world), world.now(), is_poor);
         one == other || gaps.next().is_none()
+    }
+
+    /// Returns for how long some node has had no answer from `node` by the end of one of its holds. A cut that has ended
+    /// during the hold adds to it, because `node` could not answer in between. A cut that outlasts the hold does not.
+    pub(super) fn silence(&self, world: &World, node: usize, hold: Gap) -> Duration {
+        let cuts = world
+            .running()
+            .filter(|&peer| peer != node)
+            .flat_map(|peer| {
+                let is_cut = move |network: &Network| !network.are_neighbours(node, peer);
+                self.networks.gaps(hold.from, world.now(), is_cut)
+            });
+        let from = cuts
+            .filter(|cut| cut.until < hold.until)
+            .fold(hold.from, |from, cut| from.min(cut.from));
+        hold.until.since(from)
     }
 
     /// Returns why two nodes have not been members of one cluster since shortly before `at`. Other checks judge whether

@@ -28,7 +28,8 @@ const WITNESSES: usize = 3;
 /// - Accepted work arrives within two probe intervals and six round trips. If only relays connect the two, it has ten
 ///   intervals.
 /// - If one stops, the other notices that as soon as in a calm cluster.
-/// - Neither marks the other as failed, unless that was unresponsive for its own shortest suspicion.
+/// - Neither marks the other as failed, unless that was unresponsive for its own shortest suspicion. A pause that begins
+///   behind a partition, and outlasts it, counts from the start of that partition.
 #[derive(Debug, Clone)]
 pub(crate) struct Pairs {
     work: Books<Health>,
@@ -163,8 +164,8 @@ impl Pairs {
         let listed = |node| world.node(node).map_or(0, Node::alive_count);
         let members = (listed(observer) + 1).min(listed(member));
         let shortest = timeout(&world.hosts[observer].params, members, members);
-        let holds = world.hosts[member].holds.after(at - recovery(world), at);
-        let silence = holds.map(Gap::length).max().unwrap_or_default();
+        let holds = || world.hosts[member].holds.after(at - recovery(world), at);
+        let silence = holds().map(Gap::length).max().unwrap_or_default();
         let health = &self.work.terms;
         let excuse = health
             .absence(world, observer, at)
@@ -181,6 +182,12 @@ impl Pairs {
                         Excuse::NoCommonKey,
                     ),
                 ])
+            })
+            // This visits every node, so it comes last.
+            .or_else(|| {
+                holds()
+                    .any(|hold| health.silence(world, member, hold) >= shortest)
+                    .then_some(Excuse::Unresponsive)
             });
         if !world.excuses(Duty::PairPatience, excuse) {
             let found = format!(
