@@ -33,7 +33,9 @@ impl Reminders {
     /// Schedules a resend to silent members.
     pub(super) fn plan(&mut self, query: QueuedQuery, cx: &mut Cx) {
         if self.0.len() < MAX_OPEN {
-            let at = cx.now + cx.params.gossip_interval * REMINDER_ROUNDS;
+            // This stands in for repair, which follows the probes.
+            let spreading = cx.params.gossip_interval * REMINDER_ROUNDS;
+            let at = cx.now + spreading.min(cx.params.probe_interval);
             self.0.push_back((at, query));
             self.watch(cx);
         }
