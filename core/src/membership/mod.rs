@@ -341,11 +341,6 @@ impl Members {
         self.watch_suspicions(cx);
     }
 
-    /// Forgets the members that have stopped flapping.
-    pub(crate) fn reap_flapping(&mut self, cx: &Cx) {
-        self.flapping.reap(cx);
-    }
-
     /// Releases unknown accusers once no update refers to them.
     pub(crate) fn rest(&mut self) {
         if self.suspicions.len() == 0 {

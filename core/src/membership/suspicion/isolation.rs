@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
+use super::pings::MAX_PINGS;
 use crate::context::Cx;
 use crate::member::Slot;
 use crate::membership::Members;
@@ -14,9 +15,6 @@ use crate::membership::table::record::{Record, State};
 use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::RawName;
-
-/// With more suspects than this, each is pinged only once, at the end of its suspicion.
-pub(super) const FEW_SUSPECTS: usize = 32;
 
 /// A failure is still isolated with one other suspect per this many members: a large cluster
 /// always has some.
@@ -26,7 +24,7 @@ const MEMBERS_PER_UNRELATED_SUSPECT: usize = 200;
 const MEMBERS_PER_SICK_MEMBER: usize = 8;
 const MAX_SICK_MEMBERS: usize = 4;
 
-/// The members that have refuted late, returned alone or first, or declared themselves ailing within `flap_timeout`, and when.
+/// The members that have refuted late, or returned alone or first, within `flap_timeout`, and when. It also has the ailing ones.
 /// Their next suspicion is no news about the network.
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Flapping(SortedMap<Slot, Instant>);
@@ -40,22 +38,39 @@ impl Flapping {
     pub(crate) fn forget(&mut self, slot: Slot) {
         self.0.remove(&slot);
     }
-
-    pub(crate) fn reap(&mut self, cx: &Cx) {
-        self.0
-            .retain(|_, at| cx.now.since(*at) < cx.params.flap_timeout);
-    }
 }
 
 impl Members {
-    pub(crate) fn has_few_suspects(&self) -> bool {
-        self.table.count(State::Suspect) <= FEW_SUSPECTS
+    /// Forgets the members that have stopped flapping.
+    pub(crate) fn reap_flapping(&mut self, cx: &Cx) {
+        let mut flapping = self.flapping.0.clone();
+        flapping.retain(|slot, _| self.may_flap(*slot, cx));
+        self.flapping.0 = flapping;
+    }
+
+    /// Returns `true` if a suspect is one of so few that each can be verified by itself. Members that flap do not count
+    /// against one that does not.
+    pub(super) fn is_among_few(&self, slot: Slot, cx: &Cx) -> bool {
+        self.table.count(State::Suspect) <= MAX_PINGS
+            || !self.has_more_steady_suspects(MAX_PINGS) && !self.may_flap(slot, cx)
+    }
+
+    /// Returns `true` if more than `limit` suspects do not flap.
+    fn has_more_steady_suspects(&self, limit: usize) -> bool {
+        let excess = self.table.count(State::Suspect).saturating_sub(limit);
+        let is_suspect = |record: &&Record| record.state() == State::Suspect;
+        let flapping = self
+            .flapping
+            .0
+            .keys()
+            .filter_map(|slot| self.table.get(*slot));
+        excess > self.flapping.0.len() || excess > 0 && excess > flapping.filter(is_suspect).count()
     }
 
     /// Notes that a suspect is about to be cleared by its refutation. A healthy one refutes at once, and after an outage
     /// thousands do that only once.
     pub(in crate::membership) fn on_refuted_suspicion(&mut self, slot: Slot, cx: &Cx) {
-        if self.has_few_suspects() && self.has_lasted(slot, cx) {
+        if self.has_lasted(slot, cx) && !self.has_more_steady_suspects(MAX_PINGS) {
             self.flapping.0.insert(slot, cx.now);
         }
     }
@@ -89,16 +104,7 @@ impl Members {
     /// Tells the context if the suspects amount to an outage. Those that flap do not count.
     pub(in crate::membership) fn check_for_outage(&self, cx: &mut Cx) {
         let sick = MAX_SICK_MEMBERS.max(self.table.live() / MEMBERS_PER_SICK_MEMBER);
-        let excess = self.table.count(State::Suspect).saturating_sub(sick);
-        let is_suspect = |record: &&Record| record.state() == State::Suspect;
-        let flapping = self
-            .flapping
-            .0
-            .keys()
-            .filter_map(|slot| self.table.get(*slot));
-        if excess > self.flapping.0.len()
-            || excess > 0 && excess > flapping.filter(is_suspect).count()
-        {
+        if self.has_more_steady_suspects(sick) {
             cx.on_outage();
         }
     }
@@ -125,7 +131,7 @@ impl Members {
                 && !(is_steady && self.may_flap(other, cx))
         };
         // The count saves the pass over the table in most cases.
-        self.has_few_suspects()
+        self.is_among_few(slot, cx)
             && (self.table.count(State::Suspect) <= tolerated + 1
                 || self
                     .table

@@ -23,7 +23,7 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 use self::accuser::Accuser;
-use self::isolation::FEW_SUSPECTS;
+use self::pings::MAX_PINGS;
 use super::scaling::{Scale, suspicion_timeouts};
 use crate::config::Config;
 use crate::time::{Instant, nanos};
@@ -228,7 +228,7 @@ impl Suspicion {
 
 /// Returns `true` if this many suspects can be verified one by one. More of them point to the network.
 pub(crate) const fn are_few(suspects: usize) -> bool {
-    suspects <= FEW_SUSPECTS
+    suspects <= MAX_PINGS
 }
 
 /// Returns how long a round takes: `probe_timeout` for the first ping, a fifth of it for the second.

@@ -109,6 +109,18 @@ impl Members {
 
     /// Begins the last round for the verdicts that `by` has sent.
     pub(crate) fn verify(&mut self, mut verdicts: Vec<Verdict>, by: Name, cx: &mut Cx) {
+        // Members that flap are no sample for one that does not.
+        let few = verdicts.extract_if(.., |verdict| self.is_among_few(verdict.slot, cx));
+        for verdicts in [few.collect(), verdicts] {
+            self.verify_together(verdicts, by.clone(), cx);
+        }
+    }
+
+    fn are_among_few(&self, verdicts: &[Verdict], cx: &Cx) -> bool {
+        verdicts.iter().all(|it| self.is_among_few(it.slot, cx))
+    }
+
+    fn verify_together(&mut self, mut verdicts: Vec<Verdict>, by: Name, cx: &mut Cx) {
         // An early verdict stands only if its member refuses this node's connection, and that ends any lag.
         let is_early = |verdict: &Verdict| self.needs_refusal(verdict.slot, cx);
         if !(verdicts.len() == 1
@@ -122,7 +134,7 @@ impl Members {
         }
         // With many suspects, a node pings only one of the members, as a sample. Other nodes choose other ones, so a
         // member that is running still gets pings, and refutes for all.
-        let is_few = self.has_few_suspects();
+        let is_few = self.are_among_few(&verdicts, cx);
         let wanted = if is_few { verdicts.len() } else { 1 };
         let count = wanted.min(self.pings.available(cx).div_ceil(2));
         // An earlier batch has used up the limit, and its members say nothing about these.
@@ -174,7 +186,7 @@ impl Members {
         let accuser = self.unknown_names.accuser((&round.by).into(), &self.table);
         let regular_age = self.regular_age(cx);
         // In an outage, no failure is isolated.
-        if !self.has_few_suspects() {
+        if !self.are_among_few(&verdicts, cx) {
             verdicts.retain(|it| self.table.age(it.slot, cx.now) >= regular_age);
         }
         let terms = Terms {
@@ -197,13 +209,14 @@ impl Members {
             return;
         }
         self.check_for_outage(cx);
-        if self.has_few_suspects() {
+        let is_few = self.are_among_few(verdicts, cx);
+        if is_few {
             self.defer_hasty(verdicts, by, phase, cx);
         }
         let premature = verdicts.extract_if(.., |verdict| self.is_premature(verdict.slot, cx));
         let mut unpinged: Vec<_> = premature.collect();
         unpinged.retain(|verdict| !self.is_verifying(*verdict));
-        if !unpinged.is_empty() && self.has_few_suspects() && !cx.is_in_outage() {
+        if !unpinged.is_empty() && is_few && !cx.is_in_outage() {
             self.defer_round(unpinged, by, cx.params.probe_timeout, cx);
         }
     }

@@ -44,7 +44,7 @@ impl Members {
         let wanted = if enough { wanted } else { 0 };
         let mut suspicion = Suspicion::new(by, wanted, Scale::of(members), &cx.params, cx.now);
         suspicion.backdate(age, &cx.params, cx.now);
-        if !self.has_few_suspects() {
+        if !self.is_among_few(slot, cx) {
             suspicion.enter(Stage::Waiting, suspicion.last_round(&cx.params).max(cx.now));
         }
         self.suspicions.insert(slot, suspicion);
@@ -143,7 +143,7 @@ impl Members {
     fn begin_round(&mut self, slot: Slot, suspicion: &Suspicion, cx: &mut Cx) -> (Stage, Instant) {
         let last_round = suspicion.last_round(&cx.params);
         let end = cx.now + round_time(&cx.params);
-        let few = self.has_few_suspects();
+        let few = self.is_among_few(slot, cx);
         let isolated = self.is_isolated(slot, cx);
         // If no other node confirms a suspicion, it may never have left this one.
         let me = Accuser::member(cx.me);
