@@ -187,7 +187,10 @@ impl Node {
             Message::Hop(hop) => self.on_hop(hop),
             Message::Path(encoded) => self.on_path_message(encoded),
             Message::HopAck(ack) => {
-                self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
+                let is_expected = self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
+                if is_expected && !self.paths.arrival.is_direct() {
+                    self.cx.on_detoured_ack(from);
+                }
                 self.share_delays();
                 self.spreader().flush_state();
             }
@@ -333,6 +336,8 @@ impl Node {
             // The round trip of a detour says nothing about the distance.
             Acked::Detoured { slot, stream } => {
                 self.members.on_probe_answered(slot);
+                self.cx.on_detoured_ack(from);
+                self.share_delays();
                 if let Some(stream) = stream {
                     self.transport.streams.abandon(stream, &mut self.cx);
                 }

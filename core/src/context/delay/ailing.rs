@@ -23,6 +23,9 @@ const SAMPLES: u32 = 16;
 /// The percentage of troubled acks from which a node is ailing. A loss of one packet in four reaches it.
 const AILING_PERCENT: u32 = 44;
 
+/// What an ack on a detour counts for. Either end may be the one that is cut off.
+const DETOUR_PERCENT: u32 = 50;
+
 /// Probe intervals for which a declaration holds. It costs a broadcast, and an outdated one does little harm.
 const DECLARED_PROBES: u32 = 300;
 
@@ -48,26 +51,26 @@ pub(super) struct Ailing {
 }
 
 impl Ailing {
-    /// Notes an ack. Its `weight` is one if it has waited or needed a retransmission, two if it was late, and otherwise zero.
+    /// Notes an ack. It counts for 100 `percent` if it has waited or needed a retransmission, and for 200 if it was late.
     #[inline]
     pub(super) fn on_ack(
         &mut self,
         from: SocketAddr,
         round_trip: Duration,
-        weight: u32,
+        percent: u32,
         now: Instant,
     ) {
-        let is_calm = self.trouble == 0 && weight == 0;
+        let is_calm = self.trouble == 0 && percent == 0;
         if is_calm || self.latest.replace(from) == Some(from) {
             return;
         }
-        if weight > 1 {
+        if percent > 100 {
             if now.since(self.late_at) < TIMEOUT_MARGIN {
                 return;
             }
             self.late_at = now;
         }
-        self.add(round_trip, weight);
+        self.add(round_trip, percent);
     }
 
     #[inline]
@@ -79,9 +82,9 @@ impl Ailing {
         self.declared.remove(&member.into());
     }
 
-    fn add(&mut self, round_trip: Duration, weight: u32) {
+    fn add(&mut self, round_trip: Duration, percent: u32) {
         self.trouble -= self.trouble.div_ceil(SAMPLES);
-        self.trouble += 100 * weight;
+        self.trouble += percent;
         self.round_trip = round_trip.max(self.round_trip - self.round_trip / SAMPLES);
     }
 }
@@ -94,7 +97,18 @@ impl Cx {
         if late > self.params.probe_timeout / 2 && self.allows_for_delays() {
             self.delays.ailing.late_tick_at = Some(self.now);
             let is_stall = late >= self.params.probe_interval;
-            self.delays.ailing.add(late, if is_stall { 4 } else { 2 });
+            self.delays
+                .ailing
+                .add(late, if is_stall { 400 } else { 200 });
+        }
+    }
+
+    /// Notes an ack that has come only on a detour. A node that needs one to nearly every peer forwards slowly, although its
+    /// parent gets a prompt ack. The round trip may be the relay's, and does not count.
+    pub(crate) fn on_detoured_ack(&mut self, from: SocketAddr) {
+        if self.allows_for_delays() {
+            let ailing = &mut self.delays.ailing;
+            ailing.on_ack(from, Duration::ZERO, DETOUR_PERCENT, self.now);
         }
     }
 

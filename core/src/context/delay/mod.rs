@@ -134,10 +134,10 @@ impl Cx {
         let is_sick = self.is_sick(from);
         let is_troubled = is_late || seen != Seen::Nothing;
         if !(is_sick && is_troubled) {
-            let weight = u32::from(is_troubled) + u32::from(is_late);
+            let percent = 100 * (u32::from(is_troubled) + u32::from(is_late));
             self.delays
                 .ailing
-                .on_ack(from.addr, round_trip, weight, self.now);
+                .on_ack(from.addr, round_trip, percent, self.now);
         }
         if !is_late && seen != Seen::Queue {
             self.delays.prompt_at = self.now;
