@@ -29,7 +29,7 @@ const WITNESSES: usize = 3;
 ///   intervals.
 /// - If one stops, the other notices that as soon as in a calm cluster.
 /// - Neither marks the other as failed, unless that was unresponsive for its own shortest suspicion. A pause that begins
-///   behind a partition, and outlasts it, counts from the start of that partition.
+///   while it is cut off from most others, and outlasts that, counts from the start of the cut.
 #[derive(Debug, Clone)]
 pub(crate) struct Pairs {
     work: Books<Health>,
