@@ -132,9 +132,7 @@ impl World {
     pub(super) fn have_common_key(&self, one: usize, other: usize) -> bool {
         let keyring = |node| self.node(node)?.keyring();
         match (keyring(one), keyring(other)) {
-            (Some(one), Some(other)) => {
-                one.keys().contains(other.primary()) && other.keys().contains(one.primary())
-            }
+            (Some(one), Some(other)) => are_compatible(one, other),
             (one, other) => one.is_none() && other.is_none(),
         }
     }
@@ -149,4 +147,9 @@ impl World {
         let mut pairs = rings.iter().flat_map(|a| rings.iter().map(move |b| (a, b)));
         pairs.all(|(a, b)| a.0 != b.0 || holds(a.1, b.1))
     }
+}
+
+/// Returns `true` if the holders of two keyrings can read each other's packets.
+pub(super) fn are_compatible(one: &Keyring, other: &Keyring) -> bool {
+    one.keys().contains(other.primary()) && other.keys().contains(one.primary())
 }

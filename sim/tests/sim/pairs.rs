@@ -97,3 +97,20 @@ fn late_work_is_excused_only_if_over_a_quarter_of_the_members_are_sick() {
     let excused = many.tally("work between pairs: over a quarter of the members were sick");
     assert!(excused > Some(0), "{many}");
 }
+
+#[test]
+fn a_key_that_arrives_before_the_deadline_still_excuses_the_work() {
+    let text = "lasts = '8s'
+        cluster = { nodes = 12, joined = true, keys = ['a'] }
+        config.query_response_size_limit = 1
+        work = [{ from = '3s', until = '4s', every = '10s', query.nodes = 0 }]
+        fault = [
+            { at = '2s', keys = { nodes = 5, ring = ['b'] } },
+            { at = '4s', keys = { nodes = 5, ring = ['a'] } },
+        ]
+        expect.pairs = true";
+    let report = Trial::parse(text).unwrap().run(0);
+    assert!(report.to_string().contains("did not answer"), "{report}");
+    let excused = report.tally("work between pairs: there was no common key");
+    assert_eq!(excused, Some(1), "{report}");
+}

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serf_core::sorted::SortedMap;
 use serf_core::{Event, Instant, MemberEventKind};
 
+use super::keys::Keys;
 use super::{Claim, History, Standing, Terms};
 use crate::check::{Observation, Settles, What};
 use crate::hosts::{Gap, Host};
@@ -36,6 +37,7 @@ const SICK_SHARE: usize = 4;
 pub(super) struct Health {
     except: NodeSet,
     networks: History<Network>,
+    keys: Keys,
     /// When each node last had a narrow uplink, a NAT, a drifting clock or a full queue.
     impaired: SortedMap<usize, Instant>,
     /// When a node has last gained a member, by both of them.
@@ -52,6 +54,7 @@ impl Health {
         Self {
             except,
             networks: History::new(HORIZON),
+            keys: Keys::default(),
             impaired: SortedMap::new(),
             joins: SortedMap::new(),
         }
@@ -68,6 +71,9 @@ impl Health {
         let impaired = (0..world.len()).filter(is_impaired);
         for node in impaired.chain(world.network.narrow_nodes()) {
             self.impaired.insert(node, world.now());
+        }
+        for node in 0..world.len() {
+            self.keys.update(world, node);
         }
     }
 
@@ -135,6 +141,13 @@ impl Health {
         hold.until.since(*from)
     }
 
+    /// Returns `true` if two nodes have had a common key since shortly before `at`.
+    pub(super) fn share_key(&self, world: &World, one: usize, other: usize, at: Instant) -> bool {
+        !self
+            .keys
+            .were_apart(world, one, other, at - recovery(world))
+    }
+
     /// Returns why two nodes have not been members of one cluster since shortly before `at`. Other checks judge whether
     /// they may lose each other, and how soon they have to be one cluster again.
     pub(super) fn separation(
@@ -150,7 +163,7 @@ impl Health {
                 || joined.is_some_and(|&time| time + recovery(world) > at)
         };
         Excuse::first([
-            (!world.have_common_key(one, other), Excuse::NoCommonKey),
+            (!self.share_key(world, one, other, at), Excuse::NoCommonKey),
             (
                 is_stranger(one, other) || is_stranger(other, one),
                 Excuse::Rejoining,
@@ -166,7 +179,7 @@ impl Health {
     pub(super) fn epidemic(&self, world: &World, origin: usize, at: Instant) -> Option<Excuse> {
         let region = |node| world.node(node)?.local().tags().remove("region");
         let lacks_key = |node: usize| {
-            !world.have_common_key(origin, node) && world.network.are_neighbours(origin, node)
+            !self.share_key(world, origin, node, at) && world.network.are_neighbours(origin, node)
         };
         let is_sick = |&node: &usize| {
             let ailment = self.ailment(world, node, at);
@@ -216,6 +229,7 @@ impl Terms for Health {
                 let network = seen.world.network.significant_topology();
                 self.networks.record(seen.at, Some(network));
             }
+            What::Event(Event::KeyringChanged) => self.keys.update(seen.world, seen.node),
             What::Event(Event::Member(change))
                 if change.kind == MemberEventKind::Join && seen.at > Instant::ZERO =>
             {

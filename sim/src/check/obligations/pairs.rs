@@ -178,7 +178,7 @@ impl Pairs {
                     ),
                     (silence >= shortest, Excuse::Unresponsive),
                     (
-                        !world.have_common_key(observer, member),
+                        !health.share_key(world, observer, member, at),
                         Excuse::NoCommonKey,
                     ),
                 ])
