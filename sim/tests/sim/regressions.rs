@@ -40,6 +40,7 @@ scenarios_hold! {
     two_survivors_owe_no_fast_crash_detection: "2046-crash-among-three",
     newcomers_do_not_lengthen_a_suspicion: "2313-growth-during-a-suspicion",
     a_pause_continues_the_silence_of_a_partition: "20763-pause-after-a-partition",
+    a_lossy_moment_between_pauses_ends_no_silence: "21063-unheard-between-pauses",
     a_query_is_resent_within_a_probe_interval: "20365-forwarder-cannot-reach",
     a_redial_brings_back_a_path: "48-one-stream-to-one-peer",
     an_event_waits_for_the_gossip_interval_of_its_sender: "62000668-own-gossip-interval",

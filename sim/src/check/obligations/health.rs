@@ -49,6 +49,11 @@ pub(super) fn recovery(world: &World) -> Duration {
     SHORTEST_RECOVERY.max(RECOVERY_PROBES * world.params.probe_interval)
 }
 
+/// Returns `true` if the path between two nodes passes traffic, but is not good.
+fn passes_badly(network: &Network, world: &World, one: usize, other: usize) -> bool {
+    network.are_neighbours(one, other) && !network.is_good(one, other, &world.params)
+}
+
 impl Health {
     pub(super) fn new(except: NodeSet) -> Self {
         Self {
@@ -125,6 +130,34 @@ impl Health {
         one == other || gaps.next().is_none()
     }
 
+    /// Returns the holds of `node` since shortly before `at`, newest first. An outage continues into the next hold if the
+    /// node has had no fair chance to be heard in between.
+    pub(super) fn stalls(&self, world: &World, node: usize, at: Instant) -> Vec<Gap> {
+        let mut stalls: Vec<Gap> = Vec::new();
+        for hold in world.hosts[node].holds.after(at - recovery(world), at) {
+            if let Some(next) = stalls.last_mut()
+                && hold.length() >= world.params.probe_interval
+                && self.was_unheard(world, node, hold.until, next.from)
+            {
+                next.from = hold.from;
+            } else {
+                stalls.push(hold);
+            }
+        }
+        stalls
+    }
+
+    /// Returns `true` if a time was shorter than a probe timeout, and the paths from `node` to most others were poor in it.
+    fn was_unheard(&self, world: &World, node: usize, from: Instant, until: Instant) -> bool {
+        let is_poor_peer = |&peer: &usize| {
+            let is_poor = |network: &Network| passes_badly(network, world, node, peer);
+            let mut gaps = self.networks.gaps(from, world.now(), is_poor);
+            peer != node && gaps.any(|gap| gap.from <= from && until <= gap.until)
+        };
+        until.since(from) < world.params.probe_timeout
+            && 2 * world.running().filter(is_poor_peer).count() > world.running().count()
+    }
+
     /// Returns for how long half of the nodes have had no answer from `node` by the end of one of its holds. A cut that has
     /// ended during the hold adds to it, because `node` could not answer in between. A cut that outlasts the hold does not.
     pub(super) fn silence(&self, world: &World, node: usize, hold: Gap) -> Duration {
@@ -193,9 +226,7 @@ impl Health {
 
     /// Returns `true` if the path between two nodes has passed traffic, but badly, since shortly before `at`.
     fn was_poor(&self, world: &World, one: usize, other: usize, at: Instant) -> bool {
-        let is_poor = |network: &Network| {
-            network.are_neighbours(one, other) && !network.is_good(one, other, &world.params)
-        };
+        let is_poor = |network: &Network| passes_badly(network, world, one, other);
         let mut gaps = self
             .networks
             .gaps(at - recovery(world), world.now(), is_poor);

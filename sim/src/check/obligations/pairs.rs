@@ -29,7 +29,8 @@ const WITNESSES: usize = 3;
 ///   intervals.
 /// - If one stops, the other notices that as soon as in a calm cluster.
 /// - Neither marks the other as failed, unless that was unresponsive for its own shortest suspicion. A pause that begins
-///   while it is cut off from most others, and outlasts that, counts from the start of the cut.
+///   while it is cut off from most others, and outlasts that, counts from the start of the cut. Two pauses are one if it
+///   ran for less than a probe timeout in between, with poor paths to most others.
 #[derive(Debug, Clone)]
 pub(crate) struct Pairs {
     work: Books<Health>,
@@ -164,8 +165,8 @@ impl Pairs {
         let listed = |node| world.node(node).map_or(0, Node::alive_count);
         let members = (listed(observer) + 1).min(listed(member));
         let shortest = timeout(&world.hosts[observer].params, members, members);
-        let holds = || world.hosts[member].holds.after(at - recovery(world), at);
-        let silence = holds().map(Gap::length).max().unwrap_or_default();
+        let holds = world.hosts[member].holds.after(at - recovery(world), at);
+        let silence = holds.map(Gap::length).max().unwrap_or_default();
         let health = &self.work.terms;
         let excuse = health
             .absence(world, observer, at)
@@ -185,8 +186,10 @@ impl Pairs {
             })
             // This visits every node, so it comes last.
             .or_else(|| {
-                holds()
-                    .any(|hold| health.silence(world, member, hold) >= shortest)
+                health
+                    .stalls(world, member, at)
+                    .into_iter()
+                    .any(|stall| health.silence(world, member, stall) >= shortest)
                     .then_some(Excuse::Unresponsive)
             });
         if !world.excuses(Duty::PairPatience, excuse) {
