@@ -19,15 +19,15 @@ pub(super) fn distance(one: SocketAddr, other: SocketAddr) -> Distance {
     (bits(one) ^ bits(other), one.port() ^ other.port())
 }
 
-/// Returns the entries on both sides of an address, with their distances. The first may be that of the address itself.
+/// Returns the entries on both sides of an address. The first may be that of the address itself.
 pub(super) fn adjacent<T>(
     known: &SortedMap<SocketAddr, T>,
     addr: SocketAddr,
-) -> impl Iterator<Item = (Distance, &T)> {
+) -> impl Iterator<Item = (SocketAddr, &T)> {
     let above = known.range(addr..).next();
     let below = known.range(..addr).next_back();
     let both = above.into_iter().chain(below);
-    both.map(move |(&other, value)| (distance(addr, other), value))
+    both.map(|(&other, value)| (other, value))
 }
 
 /// Returns the detour whose address is nearest to `addr`, unless this node or a peer with a direct path is nearer.
@@ -36,10 +36,11 @@ pub(super) fn nearest_detour<'a, T, U>(
     own: SocketAddr,
     detours: &'a SortedMap<SocketAddr, T>,
     direct: &SortedMap<SocketAddr, U>,
-) -> Option<&'a T> {
-    let (to_detour, detour) = adjacent(detours, addr).min_by_key(|(distance, _)| *distance)?;
-    let to_direct = adjacent(direct, addr).map(|(distance, _)| distance);
-    (to_detour < to_direct.fold(distance(addr, own), Distance::min)).then_some(detour)
+) -> Option<(SocketAddr, &'a T)> {
+    let detour = adjacent(detours, addr).min_by_key(|(other, _)| distance(addr, *other))?;
+    let to_direct = adjacent(direct, addr).map(|(other, _)| distance(addr, other));
+    let to_nearest = to_direct.fold(distance(addr, own), Distance::min);
+    (distance(addr, detour.0) < to_nearest).then_some(detour)
 }
 
 #[cfg(test)]
@@ -55,7 +56,7 @@ mod tests {
         let detours = SortedMap::from_iter([(host(2, 1), "relay")]);
         let direct = SortedMap::from_iter([(host(3, 200), ())]);
         let guess = |addr| nearest_detour(addr, host(1, 1), &detours, &direct);
-        assert_eq!(guess(host(2, 250)), Some(&"relay"));
+        assert_eq!(guess(host(2, 250)), Some((host(2, 1), &"relay")));
         assert_eq!(guess(host(1, 255)), None);
         assert_eq!(guess(host(3, 1)), None);
     }

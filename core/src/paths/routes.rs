@@ -111,7 +111,9 @@ impl Routes {
         if !self.has_lasting || cx.may_have_full_link() || self.one_way.contains_key(&addr) {
             return None;
         }
-        guess::nearest_detour(addr, cx.addr, &self.detours, &self.direct).map(Entry::first_hop)
+        let (other, detour) = guess::nearest_detour(addr, cx.addr, &self.detours, &self.direct)?;
+        // The detour to an ailing member says nothing about a healthy neighbour.
+        (!cx.is_ailing(other) || cx.is_ailing(addr)).then(|| detour.first_hop())
     }
 
     pub(super) fn has_answered_directly(&self, addr: SocketAddr) -> bool {
@@ -306,6 +308,20 @@ impl Routes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_detour_to_an_ailing_member_is_no_guess_for_a_healthy_neighbour() {
+        let mut cx = Cx::alone(crate::Config::lan());
+        let [sick, neighbour] = [4, 5].map(|host| SocketAddr::from(([10, 9, 0, host], 7946)));
+        let mut routes = Routes::default();
+        routes.insert(sick, 4, Route::Relay(2), &mut cx);
+        routes.has_lasting = true;
+        assert_eq!(routes.guess_relay(neighbour, &cx), Some(2));
+        cx.on_declaration(sick, cx.params.probe_timeout);
+        assert_eq!(routes.guess_relay(neighbour, &cx), None);
+        cx.on_declaration(neighbour, cx.params.probe_timeout);
+        assert_eq!(routes.guess_relay(neighbour, &cx), Some(2));
+    }
 
     #[test]
     fn a_detour_beyond_the_limit_evicts_another_and_is_counted() {
