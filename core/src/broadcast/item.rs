@@ -32,6 +32,8 @@ pub(crate) struct Item {
     pub(super) attempts: u8,
     /// The packet that carried it last, once it has been sent.
     pub(super) seq: u32,
+    /// Whether this node forwards it for a parent.
+    pub(super) is_forwarded: bool,
     /// Whether it bypasses a forwarder.
     pub(super) is_bypass: bool,
     /// Whether its receiver is close on the ring, and so probably on this side of a partition.
@@ -52,6 +54,7 @@ impl Item {
             created,
             attempts: 0,
             seq: 0,
+            is_forwarded: false,
             is_bypass: false,
             is_near: false,
         }

@@ -71,6 +71,7 @@ pub(crate) struct SilentPeer {
 #[derive(Debug)]
 pub(super) struct Acked {
     pub(super) peer: PeerId,
+    pub(super) addr: SocketAddr,
     pub(super) position: u64,
     pub(super) items: Vec<Item>,
     pub(super) begins_to_lag: bool,
@@ -223,8 +224,15 @@ impl Links {
             Seen::Nothing
         };
         // On a detour, the relay may be the slow one.
-        let begins_to_lag = !link.is_detoured
-            && cx.on_round_trip(Place::of_link(&link.peer, cx), cx.now.since(sent), seen);
+        let mut begins_to_lag = false;
+        if !link.is_detoured {
+            let (from, round_trip) = (Place::of_link(&link.peer, cx), cx.now.since(sent));
+            // A longer delay is more likely a pause of the peer.
+            if seen != Seen::Nothing && round_trip <= queueing_limit(cx) {
+                cx.on_underestimated_round_trip(from, round_trip);
+            }
+            begins_to_lag = cx.on_round_trip(from, round_trip, seen);
+        }
         let items = link.on_ack(seq, flight, cx);
         if link.idle_since().is_some() {
             self.active.remove(&peer);
@@ -236,6 +244,7 @@ impl Links {
         schedule(link, cx);
         Some(Acked {
             peer,
+            addr: link.peer.dest.addr,
             position: link.peer.position,
             items,
             begins_to_lag,

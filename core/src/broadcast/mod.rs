@@ -225,16 +225,27 @@ impl Broadcast {
         if known > 0
             && let Some(sector) = self.forwarded.extend(payload, sector)
         {
-            tree::cover(sector, &item(payload, cx), ring, &mut self.links, cx);
+            let mut item = item(payload, cx);
+            item.is_forwarded = true;
+            tree::cover(sector, &item, ring, &mut self.links, cx);
         }
         known
     }
 
-    /// Handles an ack. Returns false if no link expects it.
-    pub(crate) fn on_ack(&mut self, ack: HopAck, members: &Members, cx: &mut Cx) -> bool {
+    /// Handles an ack, which `is_direct` unless it has come on a detour. Returns false if no link expects it.
+    pub(crate) fn on_ack(
+        &mut self,
+        ack: HopAck,
+        is_direct: bool,
+        members: &Members,
+        cx: &mut Cx,
+    ) -> bool {
         let Some(acked) = self.links.on_ack(ack.seq, cx) else {
             return false;
         };
+        if !is_direct && acked.items.iter().any(|item| item.is_forwarded) {
+            cx.on_detoured_child(acked.addr);
+        }
         // A prompt answer to this ping shows that the peer had only paused.
         if acked.begins_to_lag
             && let Some(slot) = self.slot_of(acked.peer, acked.position, members)

@@ -187,10 +187,7 @@ impl Node {
             Message::Hop(hop) => self.on_hop(hop),
             Message::Path(encoded) => self.on_path_message(encoded),
             Message::HopAck(ack) => {
-                let is_expected = self.broadcast.on_ack(*ack, &self.members, &mut self.cx);
-                if is_expected && !self.paths.arrival.is_direct() {
-                    self.cx.on_detoured_ack(from);
-                }
+                self.on_hop_ack(from, *ack);
                 self.share_delays();
                 self.spreader().flush_state();
             }
@@ -336,8 +333,6 @@ impl Node {
             // The round trip of a detour says nothing about the distance.
             Acked::Detoured { slot, stream } => {
                 self.members.on_probe_answered(slot);
-                self.cx.on_detoured_ack(from);
-                self.share_delays();
                 if let Some(stream) = stream {
                     self.transport.streams.abandon(stream, &mut self.cx);
                 }
@@ -388,8 +383,7 @@ impl Node {
                 let seq = ack.seq;
                 let partial = false;
                 let hop = HopAck { seq, partial };
-                let is_expected = self.broadcast.on_ack(hop, &self.members, &mut self.cx)
-                    || self.queries.take_claimant_ack(seq);
+                let is_expected = self.on_hop_ack(from, hop) || self.queries.take_claimant_ack(seq);
                 self.cx.counters.dropped_stale_acks += u64::from(!is_expected);
                 return;
             }

@@ -10,7 +10,7 @@ use crate::keyring::report::KeyOperation;
 use crate::membership::Members;
 use crate::membership::table::record::Record;
 use crate::wire::message::{
-    Checksums, Class, Fragment, Hop, Message, Payload, RawName, SerfMessage, Topic,
+    Checksums, Class, Fragment, Hop, HopAck, Message, Payload, RawName, SerfMessage, Topic,
 };
 
 impl Node {
@@ -28,6 +28,18 @@ impl Node {
                 payload => self.on_payload(payload, hop.source, ack_to),
             }
         }
+    }
+
+    /// Handles the ack of a link's packet. Returns `false` if no link expects it.
+    #[inline]
+    pub(super) fn on_hop_ack(&mut self, from: SocketAddr, ack: HopAck) -> bool {
+        let Self { cx, members, .. } = self;
+        let is_direct = self.paths.arrival.is_direct();
+        let is_expected = self.broadcast.on_ack(ack, is_direct, members, cx);
+        if is_expected && is_direct {
+            self.paths.on_direct_ack(from);
+        }
+        is_expected
     }
 
     /// Tells the cluster if the latest ack shows that this node is ailing, or that some link is full.

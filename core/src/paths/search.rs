@@ -373,6 +373,15 @@ impl Paths {
         self.relays.insert(0, relay);
     }
 
+    /// Ends the search for a peer that has acknowledged a packet on the direct path after all. That packet was ahead of
+    /// the challenges in some queue, which further rounds would keep full.
+    #[inline]
+    pub(crate) fn on_direct_ack(&mut self, peer: SocketAddr) {
+        if !self.searches.is_empty() && !self.has_detour_to(peer) {
+            self.searches.remove(&peer);
+        }
+    }
+
     /// Handles the response to a challenge. Returns `true` if it ends a search with a new path.
     pub(super) fn on_response(
         &mut self,

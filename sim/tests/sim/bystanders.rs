@@ -114,3 +114,16 @@ fn a_starved_member_hands_back_the_range_of_a_parent_that_missed_its_declaration
     let report = Model::draw_with_sick_members(seed, None).run(seed);
     assert!(report.held(), "{report}");
 }
+
+#[test]
+fn events_do_not_fill_a_link_that_every_third_member_shares() {
+    let side = Vec::from_iter((0..168).step_by(3));
+    let text = format!(
+        "lasts = '20s'
+        cluster = {{ nodes = 168, joined = true }}
+        expect.delivered_to_all_within = '1s'
+        work = [{{ from = '5s', until = '15s', every = '1s', event.payload = 180 }}]
+        fault = [{{ link = {{ side = {side:?}, bytes_per_second = 225000 }} }}]"
+    );
+    holds(&text, 3);
+}

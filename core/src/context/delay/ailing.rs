@@ -23,7 +23,7 @@ const SAMPLES: u32 = 16;
 /// The percentage of troubled acks from which a node is ailing. A loss of one packet in four reaches it.
 const AILING_PERCENT: u32 = 44;
 
-/// What an ack on a detour counts for. Either end may be the one that is cut off.
+/// What a child's ack on a detour counts for. Either end may be the one that is cut off.
 const DETOUR_PERCENT: u32 = 50;
 
 /// Probe intervals for which a declaration holds. It costs a broadcast, and an outdated one does little harm.
@@ -42,6 +42,8 @@ pub(super) struct Ailing {
     latest: Option<SocketAddr>,
     /// When the last late ack has come. Those that end one pause count once.
     late_at: Instant,
+    /// When an ack has last come without any delay.
+    immediate_at: Instant,
     /// When a tick has last come late.
     late_tick_at: Option<Instant>,
     /// The timeouts that members have asked for, including this node.
@@ -60,6 +62,12 @@ impl Ailing {
         percent: u32,
         now: Instant,
     ) {
+        if round_trip <= TIMEOUT_MARGIN {
+            self.immediate_at = now;
+        } else if percent > 0 && now.since(self.immediate_at) < round_trip {
+            // Another peer has answered at once meanwhile, so the queue is not this node's. A declaration would add to it.
+            return;
+        }
         let is_calm = self.trouble == 0 && percent == 0;
         if is_calm || self.latest.replace(from) == Some(from) {
             return;
@@ -103,12 +111,11 @@ impl Cx {
         }
     }
 
-    /// Notes an ack that has come only on a detour. A node that needs one to nearly every peer forwards slowly, although its
-    /// parent gets a prompt ack. The round trip may be the relay's, and does not count.
-    pub(crate) fn on_detoured_ack(&mut self, from: SocketAddr) {
-        if self.allows_for_delays() {
-            let ailing = &mut self.delays.ailing;
-            ailing.on_ack(from, Duration::ZERO, DETOUR_PERCENT, self.now);
+    /// Notes that a child to which this node forwards has acknowledged on a detour. A node that needs one to nearly every
+    /// child forwards slowly, although its parent gets a prompt ack. The round trip may be the relay's, and does not count.
+    pub(crate) fn on_detoured_child(&mut self, from: SocketAddr) {
+        if self.allows_for_delays() && self.delays.ailing.latest.replace(from) != Some(from) {
+            self.delays.ailing.add(Duration::ZERO, DETOUR_PERCENT);
         }
     }
 

@@ -229,7 +229,17 @@ impl Cx {
     /// Notes the round trip of a probe. Only probes choose their peers at random, so only they show a site's distance.
     #[inline]
     pub(crate) fn on_probe_round_trip(&mut self, from: Place, round_trip: Duration) {
-        self.delays.records.on_probe(from.region, round_trip);
+        if !self.is_ailing(from.addr) {
+            self.delays.records.on_round_trip(from.region, round_trip);
+        }
+    }
+
+    /// Notes a round trip on a link that has timed out or met a queue. Broadcasts cause such queues, so probes seldom meet
+    /// them, and each new link would add its early retransmissions.
+    pub(crate) fn on_underestimated_round_trip(&mut self, from: Place, round_trip: Duration) {
+        if round_trip > self.usual_round_trip(from) && self.peer_delay(from.addr).is_zero() {
+            self.delays.records.on_round_trip(from.region, round_trip);
+        }
     }
 
     /// Notes that so many members are suspects that prompt acks of the others prove nothing about them.

@@ -92,10 +92,10 @@ impl Records {
         &mut self.sites[index]
     }
 
-    /// Moves the usual round trip of a site towards that of a probe. It rises eight times as fast as it falls, so it
+    /// Moves the usual round trip of a site towards a sample. It rises eight times as fast as it falls, so it
     /// follows a distant fifth of the members. A slow tenth raises it to no more than some tens of milliseconds.
     #[inline]
-    pub(super) fn on_probe(&mut self, region: u16, round_trip: Duration) {
+    pub(super) fn on_round_trip(&mut self, region: u16, round_trip: Duration) {
         let site = self.site_mut(region, round_trip);
         let before = site.round_trip;
         site.round_trip = round_trip.clamp(before - before / 12, before * 2 + TIMEOUT_MARGIN);

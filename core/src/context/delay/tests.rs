@@ -114,3 +114,46 @@ fn a_peer_that_lags_is_probed_less_often() {
     assert_eq!(turns_after(PROMPT), 1_000);
     assert!((150..250).contains(&turns_after(Duration::from_secs(2))));
 }
+
+#[test]
+fn links_raise_the_usual_round_trip_and_ailing_members_do_not() {
+    let (sick, other) = (place(0, 1), place(0, 2));
+    let mut cx = after(&[]);
+    cx.on_probe_round_trip(other, PROMPT);
+    cx.on_declaration(sick.addr, LATE / 3);
+    cx.on_probe_round_trip(sick, LATE / 3);
+    cx.on_underestimated_round_trip(sick, LATE / 9);
+    assert_eq!(cx.usual_round_trip(other), PROMPT);
+
+    for _ in 0..3 {
+        cx.on_underestimated_round_trip(other, LATE / 9);
+    }
+    assert_eq!(cx.usual_round_trip(other), LATE / 9);
+}
+
+#[test]
+fn late_acks_make_a_node_ailing_unless_another_peer_has_answered_at_once_meanwhile() {
+    let late = [1, 2, 3, 4, 5, 6].map(|host| (place(0, host), LATE));
+    let repeated = [late, late, late].concat();
+    assert!(after(&repeated).take_declaration(100).is_some());
+    let overtaken = [&[(place(0, 9), PROMPT)], &late[..]].concat().repeat(3);
+    assert!(after(&overtaken).take_declaration(100).is_none());
+}
+
+#[test]
+fn a_node_is_ailing_if_nearly_all_of_its_children_need_a_detour_and_not_if_half_do() {
+    let declares_with_direct_one_in = |period: u8| {
+        let mut cx = after(&[]);
+        (1..200).any(|host| {
+            let child = place(0, host);
+            if host % period == 0 {
+                cx.on_round_trip(child, PROMPT, Seen::Nothing);
+            } else {
+                cx.on_detoured_child(child.addr);
+            }
+            cx.take_declaration(100).is_some()
+        })
+    };
+    assert!(declares_with_direct_one_in(20));
+    assert!(!declares_with_direct_one_in(2));
+}

@@ -129,3 +129,27 @@ fn a_slow_child_is_passed_over_although_its_neighbours_are_slow_or_silent() {
         assert_eq!(cluster.event_names(at), ["first", "second"], "at {at}");
     }
 }
+
+#[test]
+fn dozens_of_ailing_suspects_delay_the_detection_of_no_crash() {
+    let config = Config {
+        suspicion_mult: 20,
+        ..Config::lan()
+    };
+    let (healthy, ailing) = (0..44, 44..80);
+    let mut cluster = Cluster::joined(ailing.end, config);
+    for node in &mut cluster.nodes {
+        for member in ailing.clone().map(name) {
+            node.members
+                .on_ailing((&member).into(), SECOND / 4, &mut node.cx);
+        }
+    }
+    cluster.sever(healthy.clone(), ailing);
+    cluster.run(15 * SECOND);
+    cluster.down.insert(7);
+    cluster.run(15 * SECOND);
+    for n in healthy.filter(|n| *n != 7) {
+        assert_eq!(cluster.status(n, 7), Some(Status::Failed), "at {n}");
+        assert_eq!(cluster.nodes[n].alive_count(), 79, "at {n}");
+    }
+}
