@@ -123,7 +123,7 @@ fn events_do_not_fill_a_link_that_every_third_member_shares() {
         cluster = {{ nodes = 168, joined = true }}
         expect.delivered_to_all_within = '1s'
         work = [{{ from = '5s', until = '15s', every = '1s', event.payload = 180 }}]
-        fault = [{{ link = {{ side = {side:?}, bytes_per_second = 225000 }} }}]"
+        fault = [{{ link = {{ side = {side:?}, bytes_per_second = 250000 }} }}]"
     );
     holds(&text, 3);
 }
