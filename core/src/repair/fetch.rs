@@ -45,8 +45,10 @@ pub(super) struct Fetch {
     is_partial: bool,
     /// Whether another peer has supplied data since the request.
     pub(super) is_overtaken: bool,
-    /// The link that carries the request, if that lists gaps instead of answering a summary.
-    gap_link: Option<PeerId>,
+    /// The link that carries the request.
+    link: Option<PeerId>,
+    /// Whether the request lists gaps instead of answering a summary.
+    lists_gaps: bool,
     /// When the request was sent, and when the first fragment of the delta arrived.
     began: Instant,
     receiving_since: Option<Instant>,
@@ -58,7 +60,7 @@ impl Fetch {
     pub(super) const fn may_have_more(&self, bytes: usize) -> bool {
         // A request for gaps names only the first of each sender. A large answer counts as a backlog, during which
         // no checksum would reveal the rest.
-        self.is_partial || self.gap_link.is_some() && bytes >= MIN_BUDGET as usize
+        self.is_partial || self.lists_gaps && bytes >= MIN_BUDGET as usize
     }
 
     /// Returns the budget that would have taken one probe timeout, after a delta of `bytes`. With the wait for
@@ -152,7 +154,8 @@ impl Fetches {
             is_requested: true,
             is_partial,
             is_overtaken: false,
-            gap_link: None,
+            link: None,
+            lists_gaps: false,
             began: cx.now,
             receiving_since: None,
             deadline: cx.now + timeout,
@@ -160,19 +163,26 @@ impl Fetches {
         budget
     }
 
-    /// Notes that the request that has just begun lists gaps, and which link carries it.
-    pub(super) fn on_gap_request(&mut self, topic: Topic, peer: SocketAddr, link: PeerId) {
+    /// Notes which link carries the request that has just begun, and whether that lists gaps.
+    pub(super) fn on_sent(
+        &mut self,
+        topic: Topic,
+        peer: SocketAddr,
+        link: PeerId,
+        lists_gaps: bool,
+    ) {
         if let Some(index) = self.position(topic, peer) {
-            self.fetches[index].gap_link = Some(link);
+            self.fetches[index].link = Some(link);
+            self.fetches[index].lists_gaps = lists_gaps;
         }
     }
 
-    /// Stops allowing for lag where an unanswered request for gaps has left its link. An answer follows the ack
-    /// closely, and a peer that does not know this node sends none.
+    /// Stops allowing for lag where an unanswered request has left its link. An answer follows the ack closely, unless
+    /// the request was lost or its peer does not know this node.
     pub(super) fn shorten_waits(&mut self, is_sending: impl Fn(PeerId) -> bool, cx: &Cx) {
         let latest = cx.now + cx.params.probe_interval * SILENCE_PROBES;
         for fetch in &mut self.fetches {
-            let has_left = fetch.gap_link.is_some_and(|link| !is_sending(link));
+            let has_left = fetch.link.is_some_and(|link| !is_sending(link));
             if has_left && fetch.receiving_since.is_none() {
                 fetch.deadline = fetch.deadline.min(latest);
             }
@@ -241,7 +251,8 @@ impl Fetches {
             is_requested: false,
             is_partial: false,
             is_overtaken: false,
-            gap_link: None,
+            link: None,
+            lists_gaps: false,
             began: cx.now,
             receiving_since: None,
             deadline: cx.now + silence(peer, cx),
@@ -306,14 +317,14 @@ mod tests {
         assert!(fetches.on_delta(TOPIC, peer(3)).is_some());
     }
 
-    /// Returns whether a request for gaps is still awaited after five probe intervals, while other members lag.
+    /// Returns whether a request is still awaited after five probe intervals, while other members lag.
     fn is_awaited_during_a_lag(is_acknowledged: bool, is_answered: bool) -> bool {
         let mut cx = Cx::alone(crate::Config::lan());
         cx.on_lag_warning(cx.params.probe_interval * 2);
         cx.on_outage();
         let mut fetches = Fetches::default();
         fetches.begin(TOPIC, peer(2), 0, false, &cx);
-        fetches.on_gap_request(TOPIC, peer(2), 2);
+        fetches.on_sent(TOPIC, peer(2), 2, false);
         if is_answered {
             fetches.on_fragment(peer(2), &cx);
         }
@@ -325,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lag_does_not_prolong_the_wait_for_a_peer_that_ignores_a_request_for_gaps() {
+    fn a_lag_does_not_prolong_the_wait_for_a_peer_that_ignores_a_request() {
         assert!(!is_awaited_during_a_lag(true, false));
         assert!(is_awaited_during_a_lag(false, false));
         assert!(is_awaited_during_a_lag(true, true));

@@ -139,8 +139,7 @@ impl RepairHandler<'_> {
 
     /// Asks a peer for the gaps that retransmission has not closed. Those in the state are given up after `timeout`.
     pub(crate) fn request_gaps(&mut self, timeout: Duration) {
-        let is_sending = |link| self.broadcast.is_sending(link);
-        self.repair.fetches.shorten_waits(is_sending, self.cx);
+        self.shorten_waits();
         let age = self.cx.gap_delay();
         let now = self.cx.now;
         let events = self.events.log.gaps(age, now);
@@ -158,9 +157,6 @@ impl RepairHandler<'_> {
             };
             if let Some(peer) = peer {
                 self.send_request(&peer, topic, Request::listing(gaps), 0);
-                self.repair
-                    .fetches
-                    .on_gap_request(topic, peer.dest.addr, peer.id);
             }
         }
         if self.states.has_gaps() {
@@ -205,7 +201,13 @@ impl RepairHandler<'_> {
         None
     }
 
+    fn shorten_waits(&mut self) {
+        let is_sending = |link| self.broadcast.is_sending(link);
+        self.repair.fetches.shorten_waits(is_sending, self.cx);
+    }
+
     fn on_summary(&mut self, peer: &Peer, topic: Topic, summary: &[u8]) {
+        self.shorten_waits();
         let addr = peer.dest.addr;
         let is_neighbour = || {
             let neighbours = sites::neighbours(self.broadcast, self.members, self.cx);
@@ -284,7 +286,7 @@ impl RepairHandler<'_> {
         }
     }
 
-    /// `spent` is the size of the summary that has led to the request.
+    /// `spent` is the size of the summary that has led to the request, or zero if that lists gaps.
     fn send_request(&mut self, to: &Peer, topic: Topic, request: Request, spent: usize) {
         let counters = &mut self.cx.counters;
         counters.differences += 1;
@@ -298,6 +300,9 @@ impl RepairHandler<'_> {
             request.is_partial,
             self.cx,
         );
+        self.repair
+            .fetches
+            .on_sent(topic, to.dest.addr, to.id, spent == 0);
         self.send_repair(to, topic, RepairStep::Request { budget }, &body);
     }
 
