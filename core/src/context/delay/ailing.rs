@@ -65,7 +65,7 @@ impl Ailing {
         if round_trip <= TIMEOUT_MARGIN {
             self.immediate_at = now;
         } else if percent > 0 && now.since(self.immediate_at) < round_trip {
-            // Another peer has answered at once meanwhile, so the queue is not this node's. A declaration would add to it.
+            // Another ack has come at once meanwhile, so the queue is not this node's. A declaration would add to it.
             return;
         }
         let is_calm = self.trouble == 0 && percent == 0;

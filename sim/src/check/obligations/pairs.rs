@@ -189,6 +189,8 @@ impl Pairs {
                 health
                     .stalls(world, member, at)
                     .into_iter()
+                    // A member that has stopped only for a moment has had the time to answer.
+                    .filter(|stall| stall.length() >= world.params.probe_interval)
                     .any(|stall| health.silence(world, member, stall) >= shortest)
                     .then_some(Excuse::Unresponsive)
             });
