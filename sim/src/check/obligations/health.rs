@@ -158,22 +158,6 @@ impl Health {
             && 2 * world.running().filter(is_poor_peer).count() > world.running().count()
     }
 
-    /// Returns for how long half of the nodes have had no answer from `node` by the end of one of its holds. A cut that has
-    /// ended during the hold adds to it, because `node` could not answer in between. A cut that outlasts the hold does not.
-    pub(super) fn silence(&self, world: &World, node: usize, hold: Gap) -> Duration {
-        let start = |peer| {
-            let is_cut = move |network: &Network| !network.are_neighbours(node, peer);
-            let cuts = self.networks.gaps(hold.from, world.now(), is_cut);
-            cuts.filter(|cut| cut.until < hold.until)
-                .fold(hold.from, |from, cut| from.min(cut.from))
-        };
-        let peers = world.running().filter(|&peer| peer != node);
-        let mut starts = Vec::from_iter(peers.map(start));
-        starts.sort_unstable();
-        let from = starts.get(starts.len() / 2).unwrap_or(&hold.from);
-        hold.until.since(*from)
-    }
-
     /// Returns `true` if two nodes have had a common key since shortly before `at`.
     pub(super) fn share_key(&self, world: &World, one: usize, other: usize, at: Instant) -> bool {
         !self

@@ -28,8 +28,7 @@ const WITNESSES: usize = 3;
 /// - Accepted work arrives within two probe intervals and six round trips. If only relays connect the two, it has ten
 ///   intervals.
 /// - If one stops, the other notices that as soon as in a calm cluster.
-/// - Neither marks the other as failed, unless that was unresponsive for its own shortest suspicion. A pause that begins
-///   while it is cut off from most others, and outlasts that, counts from the start of the cut. Two pauses are one if it
+/// - Neither marks the other as failed, unless that was unresponsive for its own shortest suspicion. Two pauses are one if it
 ///   ran for less than a probe timeout in between, with poor paths to most others.
 #[derive(Debug, Clone)]
 pub(crate) struct Pairs {
@@ -189,9 +188,7 @@ impl Pairs {
                 health
                     .stalls(world, member, at)
                     .into_iter()
-                    // A member that has stopped only for a moment has had the time to answer.
-                    .filter(|stall| stall.length() >= world.params.probe_interval)
-                    .any(|stall| health.silence(world, member, stall) >= shortest)
+                    .any(|stall| stall.length() >= shortest)
                     .then_some(Excuse::Unresponsive)
             });
         if !world.excuses(Duty::PairPatience, excuse) {
