@@ -44,6 +44,12 @@ impl Order {
         }
     }
 
+    /// Returns `true` if the range includes all slots below `len`.
+    #[inline]
+    pub(crate) const fn covers(&self, len: u32) -> bool {
+        len as u64 <= 1 << self.bits
+    }
+
     /// An alternating Feistel network. Each round is invertible, so the result is a permutation.
     #[inline]
     fn permute(&self, n: u64) -> u32 {

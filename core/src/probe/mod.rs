@@ -204,7 +204,7 @@ impl Detector {
     }
 
     /// Returns a contested member, or else the next live member of the round. Starts a new round
-    /// when the current one is complete. A member that lags can miss its turn.
+    /// when the current one is complete, or has no place for new members. A member that lags can miss its turn.
     #[inline(always)]
     fn next_to_probe(&mut self, members: &Members, cx: &Cx) -> Option<Slot> {
         let me = cx.me;
@@ -218,9 +218,10 @@ impl Detector {
             return Some(contested);
         }
         let mut order = self.order;
-        let mut found = order.find(eligible);
+        let slots = members.table().slots();
+        let mut found = order.covers(slots).then(|| order.find(eligible)).flatten();
         if found.is_none() {
-            order = Order::new(self.rng.next_u64(), members.table().slots());
+            order = Order::new(self.rng.next_u64(), slots);
             found = order.find(eligible);
         }
         self.order = order;

@@ -39,6 +39,7 @@ scenarios_hold! {
     a_single_helper_does_not_slow_the_search_for_a_relay: "68001689-rare-relay",
     two_survivors_owe_no_fast_crash_detection: "2046-crash-among-three",
     newcomers_do_not_lengthen_a_suspicion: "2313-growth-during-a-suspicion",
+    a_newcomer_is_probed_in_the_current_round: "40194-crash-of-a-newcomer",
     a_lossy_moment_between_pauses_ends_no_silence: "21063-unheard-between-pauses",
     a_query_is_resent_within_a_probe_interval: "20365-forwarder-cannot-reach",
     a_redial_brings_back_a_path: "48-one-stream-to-one-peer",
