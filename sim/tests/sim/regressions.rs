@@ -40,6 +40,7 @@ scenarios_hold! {
     two_survivors_owe_no_fast_crash_detection: "2046-crash-among-three",
     newcomers_do_not_lengthen_a_suspicion: "2313-growth-during-a-suspicion",
     a_newcomer_is_probed_in_the_current_round: "40194-crash-of-a-newcomer",
+    a_prober_may_turn_fast_crash_detection_off: "50629-prober-without-refusals",
     a_lossy_moment_between_pauses_ends_no_silence: "21063-unheard-between-pauses",
     a_query_is_resent_within_a_probe_interval: "20365-forwarder-cannot-reach",
     a_redial_brings_back_a_path: "48-one-stream-to-one-peer",

@@ -64,6 +64,14 @@ impl FreshWork<'_> {
         let is_suspected =
             |world: &World| any(world, |it| it.suspected() || it.status() == Status::Failed);
         wait(self.world, self.limit, "a suspicion begins", is_suspected)?;
+        // A prober whose operator has turned this off asks no helper to connect, and the others have to wait for their own probes.
+        let has_opted_out = self.world.nodes().any(|(index, node)| {
+            let is_off = self.world.hosts[index].params.refusal_timeout.is_zero();
+            is_off && node.member(&name).is_some_and(|it| it.suspected())
+        });
+        if has_opted_out {
+            return Ok(());
+        }
         let has_failed = |world: &World| any(world, |it| it.status() == Status::Failed);
         wait(self.world, limit, "a refusal ends a suspicion", has_failed)
     }
