@@ -97,6 +97,15 @@ impl Fetches {
         self.fetches.iter().filter(is_in_flight).count()
     }
 
+    /// Returns true if a fetch in flight is likely to close this node's gaps: it has asked for them, or its peer is answering.
+    /// Any peer can begin the other fetches, including a sick one.
+    pub(super) fn may_close_gaps(&self, topic: Topic, cx: &Cx) -> bool {
+        self.fetches.iter().any(|fetch| {
+            let is_answering = fetch.receiving_since.is_some() || !fetch.is_requested;
+            fetch.topic == topic && cx.now < fetch.deadline && (fetch.lists_gaps || is_answering)
+        })
+    }
+
     /// Returns true if a peer has been asked for its next summary.
     pub(super) fn awaits_summary(&self, topic: Topic, peer: SocketAddr) -> bool {
         self.get(topic, peer).is_some_and(|it| !it.is_requested)
@@ -177,15 +186,16 @@ impl Fetches {
         }
     }
 
-    /// Stops allowing for lag where an unanswered request has left its link. An answer follows the ack closely, unless
-    /// the request was lost or its peer does not know this node.
+    /// Stops allowing for a lag that has ended, and for any lag where an unanswered request has left its link. An answer
+    /// follows the ack closely, unless the request was lost or its peer does not know this node.
     pub(super) fn shorten_waits(&mut self, is_sending: impl Fn(PeerId) -> bool, cx: &Cx) {
-        let latest = cx.now + cx.params.probe_interval * SILENCE_PROBES;
         for fetch in &mut self.fetches {
             let has_left = fetch.link.is_some_and(|link| !is_sending(link));
-            if has_left && fetch.receiving_since.is_none() {
-                fetch.deadline = fetch.deadline.min(latest);
-            }
+            let wait = match has_left && fetch.receiving_since.is_none() {
+                true => cx.params.probe_interval * SILENCE_PROBES,
+                false => silence(fetch.peer, cx),
+            };
+            fetch.deadline = fetch.deadline.min(cx.now + wait);
         }
     }
 
@@ -333,6 +343,23 @@ mod tests {
             cx.now = cx.now + cx.params.probe_interval;
         }
         fetches.in_flight(TOPIC, &cx) > 0
+    }
+
+    #[test]
+    fn a_stalled_answer_is_awaited_for_no_longer_than_its_peer_lags() {
+        let mut cx = Cx::alone(crate::Config::lan());
+        cx.on_declaration(peer(2), cx.params.probe_interval * 8);
+        let mut fetches = Fetches::default();
+        fetches.begin(TOPIC, peer(2), 0, false, &cx);
+        fetches.on_fragment(peer(2), &cx);
+        for (has_recovered, in_flight) in [(false, 1), (true, 0)] {
+            if has_recovered {
+                cx.forget_delay(peer(2));
+            }
+            fetches.shorten_waits(|_| false, &cx);
+            cx.now = cx.now + cx.params.probe_interval * SILENCE_PROBES;
+            assert_eq!(fetches.in_flight(TOPIC, &cx), in_flight);
+        }
     }
 
     #[test]

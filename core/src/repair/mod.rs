@@ -185,11 +185,6 @@ impl Repair {
         cx.now < self.agreed_until
     }
 
-    /// Returns true if a fetch of this topic is in flight.
-    pub(crate) fn is_awaiting(&self, topic: Topic, cx: &Cx) -> bool {
-        self.fetches.in_flight(topic, cx) > 0
-    }
-
     /// Returns true if a backlog of this topic is arriving.
     pub(crate) fn is_receiving_backlog(&self, topic: Topic, cx: &Cx) -> bool {
         self.topics[topic as usize].has_received_backlog(SILENCE_PROBES, cx)

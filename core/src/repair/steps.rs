@@ -145,7 +145,7 @@ impl RepairHandler<'_> {
         let events = self.events.log.gaps(age, now);
         let states = self.states.gaps(age, timeout, self.members, now);
         for (topic, gaps) in [(Topic::Events, events), (Topic::State, states)] {
-            if gaps.is_empty() || self.repair.is_awaiting(topic, self.cx) {
+            if gaps.is_empty() || self.repair.fetches.may_close_gaps(topic, self.cx) {
                 continue;
             }
             let peer = if self.repair.is_receiving_backlog(topic, self.cx) {
@@ -344,6 +344,7 @@ impl RepairHandler<'_> {
         let is_near = |slot, record: &Record| {
             record.state() == State::Alive
                 && record.profile.tree
+                && self.cx.peer_delay(record.profile.addr).is_zero()
                 && !sites::is_far(slot, self.members, self.cx)
         };
         let near = self.repair_peer(self.members.random(key, self.cx, is_near));

@@ -132,6 +132,36 @@ fn an_unresponsive_member_slows_no_sender_and_catches_up_without_streams() {
 }
 
 #[test]
+fn a_peer_that_offers_a_repair_and_does_not_answer_delays_no_request_for_a_gap() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    let sender = Sender {
+        name: None,
+        sent: None,
+    };
+    for (n, first) in [(0, 1), (1, 2)] {
+        cluster.nodes[n].handle_tick(cluster.now);
+        for time in first..=2_u64 {
+            let name = (time - 1).to_string();
+            let chained = ChainedEvent {
+                origin: 7,
+                previous: LamportTime::new(time - 1),
+                event: UserEvent {
+                    ltime: LamportTime::new(time),
+                    name: &name,
+                    payload: &[],
+                    coalesce: false,
+                },
+            };
+            cluster.nodes[n].spreader().on_tree_event(&chained, sender);
+        }
+    }
+    let Node { repair, cx, .. } = &mut cluster.nodes[1];
+    repair.begin(Topic::Events, addr(9), 1, false, cx);
+    cluster.run(SECOND / 4);
+    assert!(cluster.has_numbered(1, 2));
+}
+
+#[test]
 fn many_gaps_in_the_events_of_one_sender_are_repaired_together() {
     let mut cluster = Cluster::joined(2, Config::lan());
     let sender = Sender {
