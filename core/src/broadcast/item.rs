@@ -30,8 +30,8 @@ pub(crate) struct Item {
     pub(super) class: Option<Class>,
     pub(super) created: Instant,
     pub(super) attempts: u8,
-    /// The packet that carried it last, once it has been sent.
-    pub(super) seq: u32,
+    /// The last two packets that have carried it, once it has been sent.
+    packets: [u32; 2],
     /// Whether this node forwards it for a parent.
     pub(super) is_forwarded: bool,
     /// Whether it bypasses a forwarder.
@@ -53,11 +53,25 @@ impl Item {
             class: None,
             created,
             attempts: 0,
-            seq: 0,
+            packets: [0; 2],
             is_forwarded: false,
             is_bypass: false,
             is_near: false,
         }
+    }
+
+    /// Notes that the packet with the number `seq` carries this item.
+    pub(super) const fn on_sent(&mut self, seq: u32) {
+        self.packets = match self.attempts {
+            0 => [seq; 2],
+            _ => [self.packets[1], seq],
+        };
+        self.attempts += 1;
+    }
+
+    /// Returns true if one of the last two copies of this item was in the packet with the number `seq`.
+    pub(super) fn was_sent_in(&self, seq: u32) -> bool {
+        self.attempts > 0 && self.packets.contains(&seq)
     }
 
     /// Returns true for a copy that bypasses a forwarder and covers few, distant members. Behind a partition there is

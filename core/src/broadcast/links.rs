@@ -216,7 +216,8 @@ impl Links {
             true => TIMEOUT_MARGIN / 2,
             false => queueing_limit(cx) / 2,
         };
-        let seen = if link.round_trip.excess(flight) >= tolerated {
+        let excess = link.round_trip.excess(flight);
+        let seen = if excess >= tolerated {
             Seen::Queue
         } else if link.has_timed_out() {
             Seen::Timeout
@@ -227,9 +228,8 @@ impl Links {
         let mut begins_to_lag = false;
         if !link.is_detoured {
             let (from, round_trip) = (Place::of_link(&link.peer, cx), cx.now.since(sent));
-            // A longer delay is more likely a pause of the peer.
-            if seen != Seen::Nothing && round_trip <= queueing_limit(cx) {
-                cx.on_underestimated_round_trip(from, round_trip);
+            if seen == Seen::Timeout && excess >= TIMEOUT_MARGIN {
+                cx.on_queue(link.peer.dest.addr, round_trip);
             }
             begins_to_lag = cx.on_round_trip(from, round_trip, seen);
         }

@@ -8,10 +8,12 @@
 //! - `links`, `link`, `item`, `congestion`: filling packets, retransmission and flow control per peer
 //! - `acks`: the acks of direct messages, which wait for data
 //! - `backpressure`: when senders should wait
+//! - `commands`: the commands that wait for acks
 //! - `fragments`: payloads that are larger than a packet
 
 mod acks;
 mod backpressure;
+mod commands;
 mod congestion;
 mod fragments;
 mod item;
@@ -27,6 +29,7 @@ use serf_derive::Saved;
 use self::acks::Acks;
 pub(crate) use self::acks::PendingAck;
 pub(crate) use self::backpressure::fits_queue;
+use self::commands::Awaited;
 use self::fragments::Reassembly;
 use self::item::Item;
 use self::link::{LIFETIME_PROBES, Link};
@@ -34,16 +37,13 @@ pub(crate) use self::links::{Content, Transmission};
 use self::links::{HOP_OVERHEAD, Links, SilentPeer};
 use self::ring::{Ring, Sector};
 use self::tree::{Child, Forwarded};
-use crate::action::{CommandId, Outcome};
+use crate::action::CommandId;
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::context::peer::{Peer, PeerId};
-use crate::context::timers::Timer;
-use crate::error::CommandError;
-use crate::limits::{MAX_COMMANDS, gossip_len};
+use crate::limits::gossip_len;
 use crate::member::Slot;
 use crate::membership::Members;
-use crate::time::Instant;
 use crate::wire::Wire;
 use crate::wire::message::{
     Class, DirectKind, Fragment, Hop, HopAck, HopItem, Message, Payload, RepairStep, Topic,
@@ -55,14 +55,6 @@ const ITEM_OVERHEAD: usize = 18;
 
 /// The largest unfragmented payload. It fits an MTU of 1,280, whatever the sender's packet size.
 const MAX_PIECE: usize = 1100;
-
-/// A command that ends when the children have acknowledged its broadcast.
-#[derive(Debug, Clone, Saved)]
-struct Awaited {
-    id: CommandId,
-    deadline: Instant,
-    acks: u32,
-}
 
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Broadcast {
@@ -79,7 +71,7 @@ pub(crate) struct Broadcast {
 
 impl Broadcast {
     /// Sends a payload to all other members that support the tree. `command`, if any, ends with
-    /// [`Outcome::Spread`].
+    /// [`Outcome::Spread`](crate::Outcome::Spread).
     pub(crate) fn send_to_all(
         &mut self,
         payload: &Payload<'_>,
@@ -98,13 +90,7 @@ impl Broadcast {
             self.children = tree::cover(whole_ring, &item, ring, &mut self.links, cx);
         }
         if let Some(id) = command {
-            let deadline = cx.now + cx.params.broadcast_timeout;
-            self.awaited.push(Awaited {
-                id,
-                deadline,
-                acks: 0,
-            });
-            self.finish_commands(cx.now, cx);
+            self.await_acks(id, cx);
         }
     }
 
@@ -255,9 +241,7 @@ impl Broadcast {
             cx.ping(seq, &record.profile.name, cx.dest(&record.profile));
         }
         for mut item in acked.items {
-            for awaited in &mut self.awaited {
-                awaited.acks += u32::from(item.command == Some(awaited.id));
-            }
+            self.count_ack(&item);
             if ack.partial
                 && let Some((item, sector)) = item.reclaim(acked.position)
             {
@@ -268,7 +252,7 @@ impl Broadcast {
         true
     }
 
-    /// Handles [`Timer::Link`]. Returns the peers that have missed an ack.
+    /// Handles [`Timer::Link`](crate::context::timers::Timer::Link). Returns the peers that have missed an ack.
     pub(crate) fn on_timer(&mut self, members: &Members, cx: &mut Cx) -> Vec<SilentPeer> {
         let mut silent = Vec::new();
         for (item, sector) in self.links.on_timer(&mut silent, cx) {
@@ -311,27 +295,6 @@ impl Broadcast {
         tree::cover(sector, item, ring, &mut self.links, cx);
     }
 
-    /// Ends the commands that every responsive child has acknowledged, or that are due at `now`.
-    pub(crate) fn finish_commands(&mut self, now: Instant, cx: &mut Cx) {
-        self.awaited.retain(|&Awaited { id, deadline, acks }| {
-            let responsive = self.links.active().filter(|link| !link.is_silent());
-            let mut pending = responsive.flat_map(Link::items);
-            let complete = acks > 0 && !pending.any(|item| item.command == Some(id));
-            if complete || deadline <= now {
-                cx.done(
-                    id,
-                    Outcome::Spread {
-                        complete,
-                        packets: acks,
-                    },
-                );
-                return false;
-            }
-            cx.timers.set_earlier(Timer::Link, deadline);
-            true
-        });
-    }
-
     /// Returns the next packet for a peer, in answer to [`Output::Transmit`].
     pub(crate) fn transmit(&mut self, peer: PeerId, cx: &mut Cx) -> Option<Transmission> {
         let mut transmission = self.links.transmit(peer, cx)?;
@@ -347,16 +310,6 @@ impl Broadcast {
     /// Stores a fragment. Returns the encoded payload if this completes it.
     pub(crate) fn reassemble(&mut self, fragment: &Fragment<'_>, cx: &Cx) -> Option<Vec<u8>> {
         self.reassembly.insert(fragment, cx.now)
-    }
-
-    /// Refuses a command if too many are waiting for their broadcast.
-    pub(crate) fn check_awaited(&self) -> Result<(), CommandError> {
-        if self.awaited.len() >= MAX_COMMANDS {
-            return Err(CommandError::Busy {
-                limit: MAX_COMMANDS,
-            });
-        }
-        Ok(())
     }
 
     /// Handles a member that is live again or has a new profile. Its link may have fallen silent, and

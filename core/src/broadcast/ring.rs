@@ -164,7 +164,7 @@ impl<'a> RingView<'a> {
         self.profile(index).position
     }
 
-    fn slot(self, index: usize) -> Option<Slot> {
+    pub(super) fn slot(self, index: usize) -> Option<Slot> {
         self.table.find((&self.profile(index).name).into())
     }
 

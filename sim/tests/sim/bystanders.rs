@@ -115,15 +115,33 @@ fn a_starved_member_hands_back_the_range_of_a_parent_that_missed_its_declaration
     assert!(report.held(), "{report}");
 }
 
+/// Returns a scenario in which every third member is behind one link, and events are sent until the second `until`.
+fn shared_link(bytes_per_second: u32, until: u32, deadline: &str) -> String {
+    let side = Vec::from_iter((0..168).step_by(3));
+    format!(
+        "lasts = '{}s'
+        cluster = {{ nodes = 168, joined = true }}
+        expect.delivered_to_all_within = '{deadline}'
+        work = [{{ from = '5s', until = '{until}s', every = '1s', event.payload = 180 }}]
+        fault = [{{ link = {{ side = {side:?}, bytes_per_second = {bytes_per_second} }} }}]",
+        until + 5
+    )
+}
+
 #[test]
 fn events_do_not_fill_a_link_that_every_third_member_shares() {
-    let side = Vec::from_iter((0..168).step_by(3));
-    let text = format!(
-        "lasts = '20s'
-        cluster = {{ nodes = 168, joined = true }}
-        expect.delivered_to_all_within = '1s'
-        work = [{{ from = '5s', until = '15s', every = '1s', event.payload = 180 }}]
-        fault = [{{ link = {{ side = {side:?}, bytes_per_second = 250000 }} }}]"
-    );
-    holds(&text, 3);
+    holds(&shared_link(180_000, 15, "1s"), 3);
+}
+
+#[test]
+fn repair_does_not_keep_a_shared_link_full() {
+    holds(&shared_link(120_000, 25, "15s"), 3);
+}
+
+#[test]
+fn the_storm_on_a_full_shared_link_ends_although_its_members_keep_refuting() {
+    for report in runs(&shared_link(100_000, 75, "80s"), 2) {
+        let prompt = report.delivered_after.iter().filter(|time| **time < 1.0);
+        assert!(prompt.count() > 15, "{report}");
+    }
 }

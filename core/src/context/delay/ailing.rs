@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use super::allowance::Allowance;
+use super::allowance::{Allowance, memory_of};
 use super::key::AddressKey;
 use super::records::MAX_PEERS;
 use super::{MAX_LAG_PROBES, PEER_MEMORY_PROBES, TIMEOUT_MARGIN};
@@ -43,7 +43,7 @@ pub(super) struct Ailing {
     /// When the last late ack has come. Those that end one pause count once.
     late_at: Instant,
     /// When an ack has last come without any delay.
-    immediate_at: Instant,
+    immediate_at: Option<Instant>,
     /// When a tick has last come late.
     late_tick_at: Option<Instant>,
     /// The timeouts that members have asked for, including this node.
@@ -61,11 +61,14 @@ impl Ailing {
         round_trip: Duration,
         percent: u32,
         now: Instant,
+        probe_interval: Duration,
     ) {
+        let memory = round_trip + memory_of(Duration::ZERO, probe_interval);
+        let is_recent = |at| now.since(at) < memory;
         if round_trip <= TIMEOUT_MARGIN {
-            self.immediate_at = now;
-        } else if percent > 0 && now.since(self.immediate_at) < round_trip {
-            // Another ack has come at once meanwhile, so the queue is not this node's. A declaration would add to it.
+            self.immediate_at = Some(now);
+        } else if percent > 0 && self.immediate_at.is_some_and(is_recent) {
+            // Other acks come at once, so the queue is not this node's. A declaration would add to it.
             return;
         }
         let is_calm = self.trouble == 0 && percent == 0;

@@ -10,6 +10,11 @@ use crate::time::Instant;
 /// Probe intervals, and delays, for which a shared delay is expected to last.
 const MEMORY_PROBES: u32 = 3;
 
+/// Returns how long a queue with this delay is expected to last. The longer the delay, the rarer are the acks that confirm it.
+pub(super) fn memory_of(delay: Duration, probe_interval: Duration) -> Duration {
+    (probe_interval + delay) * MEMORY_PROBES
+}
+
 /// How long an answer may take, and until when that holds.
 #[derive(Debug, Clone, Copy, Default, Saved)]
 pub(super) struct Allowance {
@@ -52,8 +57,7 @@ impl SharedDelay {
         now: Instant,
         probe_interval: Duration,
     ) {
-        // The longer the delay, the rarer are the acks that renew it.
-        let memory = (probe_interval + delay) * MEMORY_PROBES;
+        let memory = memory_of(delay, probe_interval);
         let is_shared = self
             .latest
             .is_some_and(|(other, at)| other != peer && now.since(at) < memory);

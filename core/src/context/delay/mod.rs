@@ -6,12 +6,14 @@
 //! - for a whole site, from the late acks of two of its members until a prompt ack of any;
 //! - for the other side of a partition that has just healed;
 //! - for the probes, suspicions and bursts towards every member, during an outage;
-//! - for suspects, just after several peers have become late.
+//! - for suspects, just after several peers have become late;
+//! - for repair, and for the polls and the searches towards silent peers, just after any late ack.
 //!
 //! The files are:
 //!
 //! - `records`: the late peers, and the sites
 //! - `ailing`: this node's own health, and what members declare of theirs
+//! - `network`: the last four of these cases
 //! - `warnings`: the delay that other nodes have measured
 //! - `relays`: the delay of an overloaded relay
 //! - `pings`: the times of pings, for acks that are no longer awaited
@@ -21,6 +23,7 @@
 mod ailing;
 mod allowance;
 mod key;
+mod network;
 mod pings;
 mod records;
 mod relays;
@@ -57,10 +60,6 @@ const MAX_LAG_PROBES: u32 = 8;
 /// The lag that is expected after a partition, in probe intervals.
 const EXPECTED_LAG_PROBES: u32 = 2;
 
-/// The longest lag that peers which have just become late pass on to suspects. Queues seldom hold more, and a pause of two
-/// members must not delay the failure of a third for long.
-const MAX_ONSET_LAG: Duration = Duration::from_secs(1);
-
 /// The members that may begin a broadcast about delays at any one time, on average.
 const SPEAKERS: u64 = 128;
 
@@ -74,13 +73,13 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// Returns the place of a link's peer, whose side of a partition is not known.
+    /// Returns the place of a link's peer.
     #[inline]
     pub(crate) fn of_link(peer: &Peer, cx: &Cx) -> Self {
         Self {
             addr: peer.dest.addr,
             region: region_at(peer.position),
-            is_across: cx.expects_lag(),
+            is_across: peer.may_be_across && cx.expects_lag(),
         }
     }
 
@@ -112,6 +111,9 @@ pub(crate) struct Delays {
     outage_at: Option<Instant>,
     /// The delay of the peers that have just become late.
     onset: SharedDelay,
+    /// The delay of the latest acks that have waited, unless their senders are ailing, and when the last one came.
+    queue: Allowance,
+    queued_at: Instant,
     ailing: Ailing,
     /// The delay of which this node or another has warned.
     warned: Allowance,
@@ -131,13 +133,13 @@ impl Cx {
             return false;
         }
         let is_late = round_trip > self.params.probe_timeout;
+        let interval = self.params.probe_interval;
         let is_sick = self.is_sick(from);
         let is_troubled = is_late || seen != Seen::Nothing;
         if !(is_sick && is_troubled) {
             let percent = 100 * (u32::from(is_troubled) + u32::from(is_late));
-            self.delays
-                .ailing
-                .on_ack(from.addr, round_trip, percent, self.now);
+            let ailing = &mut self.delays.ailing;
+            ailing.on_ack(from.addr, round_trip, percent, self.now, interval);
         }
         if !is_late && seen != Seen::Queue {
             self.delays.prompt_at = self.now;
@@ -152,10 +154,10 @@ impl Cx {
             self.on_sign_of_load();
             self.check_for_onset(from.addr, round_trip);
         }
+        self.on_queue(from.addr, round_trip);
         let was_lagging = !self.peer_lag(from.addr).is_zero();
         let delay = self.delay_after(round_trip);
         let usual = self.usual_round_trip(from);
-        let interval = self.params.probe_interval;
         let records = &mut self.delays.records;
         // A slow site explains the delay of all its members.
         if records.of_site(from.region, self.now).is_zero()
@@ -176,6 +178,7 @@ impl Cx {
             return;
         }
         self.check_for_onset(from.addr, round_trip);
+        self.on_queue(from.addr, round_trip);
         if !self.is_sick(from) {
             let delay = self.delay_after(round_trip);
             let usual = self.usual_round_trip(from);
@@ -187,23 +190,6 @@ impl Cx {
                 self.params.probe_interval,
             );
         }
-    }
-
-    /// Notes a late round trip if it is news about its peer.
-    fn check_for_onset(&mut self, peer: SocketAddr, round_trip: Duration) {
-        if self.peer_lag(peer).is_zero() && !self.is_ailing(peer) {
-            let delay = self.delay_after(round_trip);
-            self.delays
-                .onset
-                .on_late(peer, delay, self.now, self.params.probe_interval);
-        }
-    }
-
-    /// Returns the lag of the peers that have just become late, if there are several. Their link may have filled, and
-    /// it is not known yet who else is behind it.
-    pub(crate) fn lag_of_onset(&self) -> Duration {
-        self.lag_at(self.delays.onset.allowance.at(self.now))
-            .min(MAX_ONSET_LAG)
     }
 
     /// Returns `true` if a peer is known to be late while its site is not. Its trouble says nothing about the site, or about
@@ -232,19 +218,6 @@ impl Cx {
         if !self.is_ailing(from.addr) {
             self.delays.records.on_round_trip(from.region, round_trip);
         }
-    }
-
-    /// Notes a round trip on a link that has timed out or met a queue. Broadcasts cause such queues, so probes seldom meet
-    /// them, and each new link would add its early retransmissions.
-    pub(crate) fn on_underestimated_round_trip(&mut self, from: Place, round_trip: Duration) {
-        if round_trip > self.usual_round_trip(from) && self.peer_delay(from.addr).is_zero() {
-            self.delays.records.on_round_trip(from.region, round_trip);
-        }
-    }
-
-    /// Notes that so many members are suspects that prompt acks of the others prove nothing about them.
-    pub(crate) const fn on_outage(&mut self) {
-        self.delays.outage_at = Some(self.now);
     }
 
     /// Forgets the delay of a member whose process is new.
@@ -341,13 +314,15 @@ impl Cx {
     /// about that lag, so it is that much rarer.
     #[inline]
     pub(crate) fn takes_turn(&self, peer: &Profile) -> bool {
-        if !self.has_late_peers() {
-            return true;
-        }
-        let interval = self.params.probe_interval.as_nanos().max(1);
-        let turns = 1 + self.peer_lag(peer.addr).as_nanos() / interval;
+        !self.has_late_peers()
+            || self.has_turn_within(self.params.probe_interval + self.peer_lag(peer.addr), peer)
+    }
+
+    /// Returns `true` at random, for one in as many calls as `period` has probe intervals.
+    fn has_turn_within(&self, period: Duration, peer: &Profile) -> bool {
+        let turns = period.as_nanos() / self.params.probe_interval.as_nanos().max(1);
         let draw = xxh3_64_with_seed(&self.now.as_nanos().to_le_bytes(), self.id() ^ peer.id);
-        u128::from(draw) % turns == 0
+        u128::from(draw) % turns.max(1) == 0
     }
 
     pub(crate) fn has_late_peers(&self) -> bool {
@@ -365,47 +340,6 @@ impl Cx {
         Some(self.lag_at(delay) / 2).filter(|it| !it.is_zero())
     }
 
-    /// Returns `true` if acks have shown that the link to some site is full.
-    pub(crate) fn has_full_link(&self) -> bool {
-        !self.lag_of_full_link().is_zero()
-    }
-
-    fn lag_of_full_link(&self) -> Duration {
-        let slowest = self.delays.records.of_slowest_site(self.now);
-        match self.doubts_network() {
-            true => self.lag_at(slowest.max(self.shared_delay())),
-            false => self.lag_at(slowest),
-        }
-    }
-
-    /// Returns `true` if the link to some site is full, or is expected to fill.
-    pub(crate) fn may_have_full_link(&self) -> bool {
-        self.expects_lag() || self.has_full_link()
-    }
-
-    /// Returns how long this many probes take over a full link, if there is one. It is for waits without a single peer.
-    #[inline]
-    pub(crate) fn time_of_probes(&self, probes: u32) -> Duration {
-        (self.params.probe_interval + self.lag_of_full_link()) * probes
-    }
-
-    /// Returns the same for the wait before events are given up. That cannot be undone, so any two late peers lengthen it.
-    pub(crate) fn patience_of_probes(&self, probes: u32) -> Duration {
-        (self.params.probe_interval + self.lag_at(self.shared_delay())) * probes
-    }
-
-    /// Returns the longest delay that several peers have shown, here or to another node.
-    #[inline]
-    fn shared_delay(&self) -> Duration {
-        let warned = self.delays.warned.at(self.now);
-        self.delays.records.shared(self.now).max(warned)
-    }
-
-    /// Returns `true` if the delay of some peers may be that of others in their site which answer promptly.
-    fn doubts_network(&self) -> bool {
-        self.expects_lag() || self.is_in_outage()
-    }
-
     /// Returns `true` if this node is among the members that may begin a broadcast about delays now. Their number must not
     /// grow with the cluster, because all of them may do so before they hear of each other.
     fn may_speak_among(&self, members: usize) -> bool {
@@ -420,21 +354,5 @@ impl Cx {
         } else {
             Duration::ZERO
         }
-    }
-
-    #[inline]
-    pub(crate) fn is_in_outage(&self) -> bool {
-        let is_recent = |at| self.now.since(at) < self.params.probe_interval * PEER_MEMORY_PROBES;
-        self.delays.outage_at.is_some_and(is_recent)
-    }
-
-    /// Returns `true` while the backlog of a partition may fill a slow link. The first late ack would come after the
-    /// suspicions. Neither plain SWIM nor a fixed detection time allows for that.
-    #[inline]
-    fn expects_lag(&self) -> bool {
-        self.partition.is_healing(self)
-            && self.params.lifeguard.suspicion
-            && self.params.suspicion_max_mult > 0
-            && !self.ignores_lag
     }
 }

@@ -1,3 +1,4 @@
+use super::network::MAX_ONSET_LAG;
 use super::*;
 use crate::Config;
 
@@ -116,28 +117,63 @@ fn a_peer_that_lags_is_probed_less_often() {
 }
 
 #[test]
-fn links_raise_the_usual_round_trip_and_ailing_members_do_not() {
+fn the_probes_of_ailing_members_do_not_raise_the_usual_round_trip() {
     let (sick, other) = (place(0, 1), place(0, 2));
     let mut cx = after(&[]);
     cx.on_probe_round_trip(other, PROMPT);
     cx.on_declaration(sick.addr, LATE / 3);
     cx.on_probe_round_trip(sick, LATE / 3);
-    cx.on_underestimated_round_trip(sick, LATE / 9);
     assert_eq!(cx.usual_round_trip(other), PROMPT);
-
-    for _ in 0..3 {
-        cx.on_underestimated_round_trip(other, LATE / 9);
-    }
-    assert_eq!(cx.usual_round_trip(other), LATE / 9);
 }
 
 #[test]
-fn late_acks_make_a_node_ailing_unless_another_peer_has_answered_at_once_meanwhile() {
+fn a_late_ack_briefly_delays_the_work_for_silent_peers_unless_its_sender_is_ailing() {
+    let slow = place(0, 1);
+    let mut cx = after(&[(slow, LATE), (place(0, 2), PROMPT)]);
+    assert_eq!(cx.queue_delay(), MAX_ONSET_LAG);
+    cx.now = cx.now + cx.params.probe_interval * 10;
+    assert_eq!(cx.queue_delay(), Duration::ZERO);
+
+    cx.on_declaration(slow.addr, LATE);
+    cx.on_round_trip(slow, LATE, Seen::Nothing);
+    assert_eq!(cx.queue_delay(), Duration::ZERO);
+}
+
+#[test]
+fn a_node_offers_fewer_repairs_for_a_few_seconds_after_even_the_latest_ack() {
+    let name = crate::Name::new("other").expect("a valid name");
+    let peer = Profile::new(name, place(0, 2).addr, crate::Versions::CURRENT, &[]);
+    let offers_after = |seconds| {
+        let mut cx = after(&[(place(0, 1), LATE * 10)]);
+        cx.now = cx.now + Duration::from_secs(seconds);
+        let offers = |_: &u32| {
+            cx.now = cx.now + Duration::from_millis(1);
+            !cx.spares_queue(&peer)
+        };
+        (0..600).filter(offers).count()
+    };
+    assert!((70..130).contains(&offers_after(0)));
+    assert_eq!(offers_after(6), 600);
+}
+
+#[test]
+fn peers_that_were_late_before_they_stopped_do_not_slow_the_probes_of_an_outage() {
+    let mut cx = after(&[(place(0, 1), LATE), (place(0, 2), LATE)]);
+    cx.now = cx.now + cx.params.probe_interval * 10;
+    cx.on_outage();
+    assert_eq!(cx.lag(place(0, 1)), LATE * 2);
+    assert_eq!(cx.lag(place(0, 9)), Duration::ZERO);
+}
+
+#[test]
+fn late_acks_make_a_node_ailing_unless_another_peer_has_just_answered_at_once() {
     let late = [1, 2, 3, 4, 5, 6].map(|host| (place(0, host), LATE));
     let repeated = [late, late, late].concat();
     assert!(after(&repeated).take_declaration(100).is_some());
-    let overtaken = [&[(place(0, 9), PROMPT)], &late[..]].concat().repeat(3);
-    assert!(after(&overtaken).take_declaration(100).is_none());
+    let after_prompt = [&[(place(0, 9), PROMPT)], &repeated[..]].concat();
+    assert!(after(&after_prompt).take_declaration(100).is_none());
+    let long_after = [after_prompt, repeated.repeat(2)].concat();
+    assert!(after(&long_after).take_declaration(100).is_some());
 }
 
 #[test]

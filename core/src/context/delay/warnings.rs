@@ -14,7 +14,7 @@ impl Cx {
     /// that this node is not the cause.
     #[inline]
     pub(crate) fn take_lag_warning(&mut self, members: usize) -> Option<Duration> {
-        let lag = self.lag_at(self.delays.records.shared(self.now));
+        let lag = self.lag_at(self.measured_shared_delay());
         if lag.is_zero() || self.delays.prompt_at != self.now || !self.doubts_network() {
             return None;
         }

@@ -101,10 +101,11 @@ impl Members {
         self.table.age(slot, cx.now) >= cx.params.probe_timeout
     }
 
-    /// Tells the context if the suspects amount to an outage. Those that flap do not count.
+    /// Tells the context if the suspects amount to an outage. Those that flap do not count, unless twice as many members flap:
+    /// the members behind a full link keep refuting.
     pub(in crate::membership) fn check_for_outage(&self, cx: &mut Cx) {
         let sick = MAX_SICK_MEMBERS.max(self.table.live() / MEMBERS_PER_SICK_MEMBER);
-        if self.has_more_steady_suspects(sick) {
+        if self.has_more_steady_suspects(sick) || self.flapping.0.len() > 2 * sick {
             cx.on_outage();
         }
     }

@@ -3,6 +3,10 @@
 //! A link neither orders nor deduplicates, and it gives up after a bounded time. Each kind of
 //! payload carries its own version, and repair recovers whatever a link drops.
 
+#[cfg(test)]
+mod tests;
+mod timeouts;
+
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,13 +16,12 @@ use serf_derive::Saved;
 use super::acks::{FILL_DELAY, MAX_DELAYED_ACKS};
 use super::congestion::{Flight, RoundTrip, Window, queueing_limit};
 use super::item::Item;
-use super::ring::Sector;
 use crate::context::Cx;
 use crate::context::delay::Place;
 use crate::context::peer::Peer;
 use crate::limits::SMALL_PACKET;
 use crate::time::Instant;
-use crate::wire::message::{Class, Payload, Topic};
+use crate::wire::message::{Class, Topic};
 
 /// Bytes that may be queued for a peer.
 pub(super) const MAX_QUEUED_BYTES: usize = 2 << 20;
@@ -31,9 +34,6 @@ const SILENT_TIMEOUTS: u8 = 2;
 
 /// Consecutive timeouts after which exponential backoff starts.
 const BACKOFF_TIMEOUTS: u8 = 3;
-
-/// Transmissions after which an item is dropped.
-const MAX_ATTEMPTS: u8 = 8;
 
 /// Probe intervals after which an item is dropped.
 pub(super) const LIFETIME_PROBES: u32 = 5;
@@ -173,8 +173,7 @@ impl Link {
             && let Some(mut item) = self.queue.pop_front()
         {
             cx.counters.link_retransmits += u64::from(item.attempts > 0);
-            item.attempts += 1;
-            item.seq = seq;
+            item.on_sent(seq);
             // Delayed acks would stall a small window.
             if item.class == Some(Class::Call) && self.window.packets() < MAX_DELAYED_ACKS {
                 item.class = Some(Class::Message);
@@ -193,7 +192,7 @@ impl Link {
         self.in_flight.back().map_or(&[], |packet| &packet.items)
     }
 
-    /// Handles an ack, and returns the packet's items that have not been sent again.
+    /// Handles an ack, and returns the packet's items that no other ack has covered.
     pub(super) fn on_ack(&mut self, seq: u32, flight: Flight, cx: &Cx) -> Vec<Item> {
         let queueing = self
             .round_trip
@@ -207,7 +206,7 @@ impl Link {
             self.last_progress = cx.now;
         }
         let packet = index.and_then(|index| self.in_flight.remove(index));
-        let items = packet.map_or_else(|| self.take_requeued(seq), |packet| packet.items);
+        let items = packet.map_or_else(|| self.take_late(seq), |packet| packet.items);
         if !items.is_empty() {
             self.losses = 0;
         }
@@ -231,124 +230,22 @@ impl Link {
         }
     }
 
-    /// Removes the items of a packet that was only late from the retransmissions, which lead the queue.
-    fn take_requeued(&mut self, seq: u32) -> Vec<Item> {
-        let requeued = || self.queue.iter().take_while(|item| item.attempts > 0);
-        let start = requeued().take_while(|item| item.seq != seq).count();
-        let of_packet = requeued().skip(start).take_while(|item| item.seq == seq);
-        let end = start + of_packet.count();
-        let items: Vec<_> = self.queue.drain(start..end).collect();
-        self.queued_bytes -= items.iter().map(|item| item.size).sum::<usize>();
-        items
-    }
-
-    /// Returns when the oldest packet in flight times out.
-    pub(super) fn timeout_at(&self, cx: &Cx) -> Option<Instant> {
-        let oldest = self.in_flight.front()?;
-        // In a partition, a forwarder sends directly to hundreds of silent peers with each batch.
-        let is_spare = |it: &Item| {
-            it.is_bypass && Payload::decode(&it.payload).is_some_and(|it| it.is_batch())
-        };
-        if self.is_silent() && self.queue.front().is_some_and(is_spare) {
-            return Some(oldest.sent + cx.time_of_probes(1));
-        }
-        let place = Place::of_link(&self.peer, cx);
-        let timeout = self.round_trip.timeout().max(self.least_timeout(place, cx));
-        let failures = self.timeouts.max(self.losses);
-        let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);
-        let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
-        // While the packets ahead of it are arriving, this one is probably in the same queue.
-        let in_turn = self.last_progress + self.round_trip.timeout_between_acks();
-        let due = in_turn.max(oldest.sent + timeout.max(backoff));
-        // The late acks of an overloaded peer must not delay a retransmission until the items expire.
-        let latest = oldest.sent + cx.params.probe_interval * LIFETIME_PROBES / 2;
-        if due <= latest {
-            return Some(due);
-        }
-        Some(due.min(latest + cx.lag(place) / 2))
-    }
-
-    /// Returns the timeout that allows for queues which the round-trip estimate may not have met yet.
-    fn least_timeout(&self, place: Place, cx: &Cx) -> Duration {
-        let mut least = cx
-            .link_delay(place, self.is_bursting())
-            .max(cx.relay_backoff());
-        // Many links share the queue of a relay.
-        if self.is_detoured {
-            least = least.max(self.round_trip.measured() + queueing_limit(cx));
-        }
-        // A burst follows a partition, and early timeouts would multiply it.
-        if self.round_trip.measured().is_zero()
-            && cx
-                .partition
-                .has_reunited(cx.params.probe_interval * LIFETIME_PROBES, cx)
-        {
-            least = least.max(cx.params.probe_timeout);
-        }
-        least
-    }
-
-    /// Requeues the packets that have timed out. Adds to `reclaimed` the items that this peer is no
-    /// longer trusted to forward.
-    pub(super) fn expire(&mut self, reclaimed: &mut Vec<(Item, Sector)>, cx: &mut Cx) {
-        let mut lost = Vec::new();
-        let was_silent = self.is_silent();
-        while self.timeout_at(cx).is_some_and(|at| at <= cx.now)
-            && let Some(packet) = self.in_flight.pop_front()
-        {
-            // Packets that were in flight together count as one loss.
-            if packet.sent >= self.last_timeout {
-                self.last_timeout = cx.now;
-                self.window.on_loss();
-                let unanswered = self.unanswered_since.is_some_and(|at| at <= packet.sent);
-                self.timeouts = self.timeouts.saturating_add(unanswered.into());
-                let size: usize = packet.items.iter().map(|item| item.size).sum();
-                self.losses = self.losses.saturating_add((size > SMALL_PACKET).into());
-            }
-            lost.extend(packet.items);
-        }
-        let position = self.peer.position;
-        for mut item in lost.into_iter().rev() {
-            if item.attempts >= SILENT_TIMEOUTS {
-                reclaimed.extend(item.reclaim(position));
-            }
-            if item.attempts < MAX_ATTEMPTS {
-                self.queued_bytes += item.size;
-                self.queue.push_front(item);
-            } else {
-                cx.counters.link_drops += 1;
-            }
-        }
-        if self.is_silent() && !was_silent {
-            let in_flight = self.in_flight.iter_mut().flat_map(|it| &mut it.items);
-            let items = in_flight.chain(&mut self.queue);
-            reclaimed.extend(items.filter_map(|item| item.reclaim(position)));
-        }
-        self.drop_expired(cx);
-        self.shrink_if_idle();
-    }
-
-    /// Drops the queued items that have outlived their lifetime.
-    fn drop_expired(&mut self, cx: &mut Cx) {
-        let usual = cx.params.probe_interval * LIFETIME_PROBES;
-        if self
+    /// Removes the items of a packet that was only late, from the retransmissions that lead the queue and from those in flight.
+    fn take_late(&mut self, seq: u32) -> Vec<Item> {
+        let is_requeued = |item: &&Item| item.attempts > 0;
+        let requeued = self.queue.iter().take_while(is_requeued).count();
+        let (mut items, others): (Vec<_>, Vec<_>) = self
             .queue
-            .front()
-            .is_none_or(|oldest| cx.now < oldest.created + usual)
-        {
-            return;
+            .drain(..requeued)
+            .partition(|item| item.was_sent_in(seq));
+        for item in others.into_iter().rev() {
+            self.queue.push_front(item);
         }
-        let lifetime = usual + cx.lag(Place::of_link(&self.peer, cx));
-        // No other mechanism recovers a repair, and one lost fragment would waste all others.
-        let is_progressing = cx.now < self.last_progress + lifetime;
-        while let Some(oldest) = self.queue.front()
-            && oldest.created + lifetime <= cx.now
-            && !(is_progressing && oldest.delta.is_some())
-        {
-            self.queued_bytes -= oldest.size;
-            self.queue.pop_front();
-            cx.counters.link_drops += 1;
+        self.queued_bytes -= items.iter().map(|item| item.size).sum::<usize>();
+        for packet in &mut self.in_flight {
+            items.extend(packet.items.extract_if(.., |item| item.was_sent_in(seq)));
         }
+        items
     }
 
     /// Frees the buffers if nothing is queued or in flight.

@@ -1,8 +1,9 @@
 //! Finds a path to a peer that does not answer.
 //!
-//! Each round challenges the peer directly and through a few relays: first those that have worked, then
-//! random ones. The last resorts are a stream and a chain of relays. The first response decides. A member that is asked to relay
-//! also names the relay that it uses itself, so that a rare relay becomes known to all within a few rounds.
+//! Each round challenges the peer directly and through a few `relays`. The last resorts are a stream and a chain of
+//! relays. The first response decides.
+
+mod relays;
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -35,15 +36,6 @@ const FULL_SEARCHES: usize = 2;
 const SHORT_ROUNDS: u32 = 2;
 
 const MAX_SEARCHES: usize = 128;
-
-/// The relays that one search tries, including those from hints.
-const MAX_TRIED: usize = 32;
-
-/// The relays that a round tries. Fewer would take minutes to find a rare one, and more could fill a thin link.
-const RELAYS_PER_ROUND: usize = 3;
-
-/// The slots that a round examines for random relays. Most members may be suspects.
-const MAX_DRAWS: usize = 64;
 
 /// The datagrams that a search keeps, to send them again on the path that it finds.
 const MAX_HELD: usize = 4;
@@ -95,9 +87,17 @@ impl Paths {
         self.has_detours() || !self.backoff.is_active(cx)
     }
 
+    /// Returns how much longer the search for a peer waits. Without a sign of a partition, it allows for any recent queue.
+    fn lag(&self, peer: Slot, members: &Members, cx: &Cx) -> Duration {
+        match self.is_partitioned() {
+            true => members.lag(peer, cx),
+            false => members.lag(peer, cx).max(cx.queue_delay()),
+        }
+    }
+
     /// The searches for peers that lag last longer, and may load a full link, so they take turns.
     fn has_turn(&self, peer: Slot, members: &Members, cx: &Cx) -> bool {
-        self.searches.is_empty() || members.lag(peer, cx).is_zero()
+        self.searches.is_empty() || self.lag(peer, members, cx).is_zero()
     }
 
     /// Looks for a path to a peer whose link has timed out.
@@ -195,7 +195,7 @@ impl Paths {
         let key = cx.id() ^ record.profile.id.rotate_left(32) ^ cx.now.as_nanos();
         let search = Search {
             peer,
-            head_start: if members.lag(peer, cx).is_zero() {
+            head_start: if self.lag(peer, members, cx).is_zero() {
                 0
             } else {
                 HEAD_START
@@ -255,7 +255,8 @@ impl Paths {
             search.head_start -= 1;
             let round_trip = |record: &Record| {
                 let place = Place::of_member(search.peer, &record.profile, cx);
-                cx.usual_round_trip(place).max(cx.delay(place) / 2)
+                let delay = cx.delay(place).max(self.lag(search.peer, members, cx));
+                cx.usual_round_trip(place).max(delay / 2)
             };
             let round_trip = members.get(search.peer).map(round_trip).unwrap_or_default();
             search.due = cx.now + round_trip.max(cx.params.probe_timeout / HEAD_START.into());
@@ -277,100 +278,13 @@ impl Paths {
             self.try_relays(addr, search, members, cx);
         }
 
-        search.due = cx.now + self.round_time(search.round, cx) + members.lag(search.peer, cx);
+        let lag = self.lag(search.peer, members, cx);
+        search.due = cx.now + self.round_time(search.round, cx) + lag;
         search.round += 1;
         if search.round == search.rounds {
             // This wait admits slow responses, and is the backoff before the next search.
             search.due = search.due + cx.params.probe_interval;
         }
-    }
-
-    fn try_relays(&self, addr: SocketAddr, search: &mut Search, members: &Members, cx: &mut Cx) {
-        if cx.params.indirect_checks == 0 {
-            return;
-        }
-        let mut count = RELAYS_PER_ROUND;
-        if search.round + 2 >= ROUNDS && self.has_detours() {
-            // The best relays get further tries, because a busy one drops datagrams. They must not displace the
-            // random ones.
-            search.tried.clear();
-            count *= 2;
-        } else if search.is_ending() {
-            // A small cluster has no other relays left for the last challenge.
-            search.tried.clear();
-        }
-        if search.is_ending() {
-            search.order = Order::new(cx.id() ^ cx.now.as_nanos(), members.table().slots());
-        }
-        let before = search.tried.len();
-        let wanted = before + count;
-        for relay in self
-            .routes
-            .relays_near(addr)
-            .chain(self.relays.iter().copied())
-        {
-            if search.tried.len() < wanted {
-                self.try_relay(relay, search, members, cx);
-            }
-        }
-        if search.round == 0 && search.tried.len() > before {
-            return;
-        }
-        for _ in 0..MAX_DRAWS {
-            if search.tried.len() < wanted
-                && let Some(relay) = search.order.next()
-                && members.get(relay).is_some_and(|record| {
-                    record.state() == State::Alive || suspects_all_peers(members)
-                })
-            {
-                self.try_relay(relay, search, members, cx);
-            }
-        }
-    }
-
-    /// Challenges the peer through a member, unless that has been tried or cannot relay.
-    fn try_relay(&self, relay: Slot, search: &mut Search, members: &Members, cx: &mut Cx) {
-        let is_untried = search.tried.len() < MAX_TRIED && !search.tried.contains(&relay);
-        let is_last = search.is_ending();
-        let is_third = relay != cx.me && relay != search.peer;
-        let can_relay = members.get(relay).is_some_and(|record| {
-            record.state().is_live()
-                && (search.round > 0 || cx.peer_delay(record.profile.addr).is_zero())
-                && (is_last || !self.is_relayed(record.profile.addr))
-                && may_support_paths(&record.profile, cx)
-        });
-        if is_untried && is_third && can_relay {
-            search.tried.push(relay);
-            self.send(
-                search.peer,
-                Route::Relay(relay),
-                search.challenge(cx),
-                members,
-                cx,
-            );
-        }
-    }
-
-    /// Tries a relay that a peer suggests for the member whose name hash ends in `target`.
-    pub(super) fn on_hint(&mut self, target: u32, relay: Slot, members: &Members, cx: &mut Cx) {
-        let mut searches = core::mem::take(&mut self.searches);
-        for search in searches.values_mut() {
-            if members
-                .get(search.peer)
-                .is_some_and(|peer| peer.profile.id as u32 == target)
-            {
-                self.try_relay(relay, search, members, cx);
-            }
-        }
-        self.searches = searches;
-    }
-
-    /// Makes a member the first relay that later searches try. As many are remembered as one round tries.
-    pub(crate) fn prefer_relay(&mut self, relay: Slot) {
-        self.backoff.end();
-        self.relays.retain(|known| *known != relay);
-        self.relays.truncate(RELAYS_PER_ROUND - 1);
-        self.relays.insert(0, relay);
     }
 
     /// Ends the search for a peer that has acknowledged a packet on the direct path after all. That packet was ahead of

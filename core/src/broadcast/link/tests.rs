@@ -1,0 +1,52 @@
+use core::net::SocketAddr;
+
+use super::*;
+use crate::member::Profile;
+use crate::{Config, Name, Versions};
+
+const ROOM: usize = 1_000;
+
+/// Returns a link that has sent an item in the packets with these numbers. All but the last have timed out.
+fn link_after(packets: &[u32], cx: &mut Cx) -> Link {
+    let name = Name::new("peer").expect("a valid name");
+    let addr = SocketAddr::from(([10, 0, 0, 2], 7946));
+    let mut peer = Peer::member(&Profile::new(name, addr, Versions::CURRENT, &[]), cx);
+    peer.legacy = None;
+    let mut link = Link::new(peer, cx);
+    link.push(Item::new([0; 10].into(), 10, cx.now), cx);
+    for &seq in packets {
+        if let Some(timeout) = link.timeout_at(cx) {
+            cx.now = timeout;
+            link.expire(&mut Vec::new(), cx);
+        }
+        link.transmit(seq, ROOM, cx);
+    }
+    link
+}
+
+#[test]
+fn the_late_ack_of_the_first_copy_ends_the_retransmissions() {
+    for packets in [&[1, 2][..], &[1, 2, 3, 4]] {
+        let mut cx = Cx::alone(Config::lan());
+        let sent = cx.now;
+        let mut link = link_after(packets, &mut cx);
+        let acked = cx.now;
+        assert_eq!(link.on_ack(1, Flight { sent, acked }, &cx).len(), 1);
+        assert_eq!(link.items().count(), 0);
+        assert!(link.is_consistent());
+    }
+}
+
+#[test]
+fn the_late_ack_of_another_peer_slows_the_polls_of_a_silent_link_and_not_its_bypass() {
+    let wait_after = |packets: &[u32]| {
+        let mut cx = Cx::alone(Config::lan());
+        let other = SocketAddr::from(([10, 0, 0, 3], 7946));
+        cx.on_queue(other, Duration::from_millis(300));
+        let link = link_after(packets, &mut cx);
+        link.timeout_at(&cx).map(|at| at.since(cx.now).as_millis())
+    };
+    assert_eq!(wait_after(&[1]), Some(20));
+    assert_eq!(wait_after(&[1, 2]), Some(20));
+    assert_eq!(wait_after(&[1, 2, 3]), Some(600));
+}

@@ -1,0 +1,137 @@
+//! The cases in which the late acks of some peers count for others, because they may share a link that has no tag.
+//!
+//! Only an outage or a healed partition lets them delay work for a member that answers. Otherwise they hold back
+//! repair, and what this node does about members that are silent.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use super::PEER_MEMORY_PROBES;
+use super::allowance::memory_of;
+use crate::context::Cx;
+use crate::member::Profile;
+
+/// The longest delay that late peers pass on to silent ones. Queues seldom hold more, and a pause of two
+/// members must not delay the failure of a third for long.
+pub(super) const MAX_ONSET_LAG: Duration = Duration::from_secs(1);
+
+impl Cx {
+    /// Notes that an ack has waited, perhaps in a queue that other peers share.
+    pub(crate) fn on_queue(&mut self, peer: SocketAddr, round_trip: Duration) {
+        if self.allows_for_delays() && !self.is_ailing(peer) {
+            let delay = self.delay_after(round_trip);
+            let memory = memory_of(delay, self.params.probe_interval);
+            self.delays.queue.raise(delay, memory, self.now);
+            self.delays.queued_at = self.now;
+        }
+    }
+
+    /// Returns the delay of a queue that an ack has just met. The polls and the searches for a silent peer wait that long,
+    /// because it may be behind the same queue, which they would keep full.
+    #[inline]
+    pub(crate) fn queue_delay(&self) -> Duration {
+        let delay = self.delays.queue.at(self.now).min(MAX_ONSET_LAG);
+        let memory = || memory_of(delay, self.params.probe_interval);
+        match !delay.is_zero() && self.now.since(self.delays.queued_at) < memory() {
+            true => delay,
+            false => Duration::ZERO,
+        }
+    }
+
+    /// Returns `true` if a peer whose checksum differs is to get no repair this time. While a queue holds data back, most
+    /// checksums differ and their repairs would keep it full. So each node offers about one in the time that it is expected to last.
+    pub(crate) fn spares_queue(&self, peer: &Profile) -> bool {
+        let delay = self.queue_delay();
+        let memory = memory_of(delay, self.params.probe_interval);
+        !delay.is_zero() && !self.has_turn_within(memory, peer)
+    }
+
+    /// Notes a late round trip if it is news about its peer.
+    pub(super) fn check_for_onset(&mut self, peer: SocketAddr, round_trip: Duration) {
+        if self.peer_lag(peer).is_zero() && !self.is_ailing(peer) {
+            let delay = self.delay_after(round_trip);
+            self.delays
+                .onset
+                .on_late(peer, delay, self.now, self.params.probe_interval);
+        }
+    }
+
+    /// Returns the lag of the peers that have just become late, if there are several. Their link may have filled, and
+    /// it is not known yet who else is behind it.
+    pub(crate) fn lag_of_onset(&self) -> Duration {
+        self.lag_at(self.delays.onset.allowance.at(self.now))
+            .min(MAX_ONSET_LAG)
+    }
+
+    /// Notes that so many members are suspects that prompt acks of the others prove nothing about them.
+    pub(crate) const fn on_outage(&mut self) {
+        self.delays.outage_at = Some(self.now);
+    }
+
+    /// Returns `true` if acks have shown that the link to some site is full.
+    pub(crate) fn has_full_link(&self) -> bool {
+        !self.lag_of_full_link().is_zero()
+    }
+
+    fn lag_of_full_link(&self) -> Duration {
+        let slowest = self.delays.records.of_slowest_site(self.now);
+        match self.doubts_network() {
+            true => self.lag_at(slowest.max(self.shared_delay())),
+            false => self.lag_at(slowest),
+        }
+    }
+
+    /// Returns `true` if the link to some site is full, or is expected to fill.
+    pub(crate) fn may_have_full_link(&self) -> bool {
+        self.expects_lag() || self.has_full_link()
+    }
+
+    /// Returns how long this many probes take over a full link, if there is one. It is for waits without a single peer.
+    #[inline]
+    pub(crate) fn time_of_probes(&self, probes: u32) -> Duration {
+        (self.params.probe_interval + self.lag_of_full_link()) * probes
+    }
+
+    /// Returns the same for the wait before events are given up. That cannot be undone, so any two late peers lengthen it.
+    pub(crate) fn patience_of_probes(&self, probes: u32) -> Duration {
+        let shared = self.delays.records.shared(self.now);
+        let delay = shared.max(self.delays.warned.at(self.now));
+        (self.params.probe_interval + self.lag_at(delay)) * probes
+    }
+
+    /// Returns the longest delay that several peers have shown, here or to another node.
+    #[inline]
+    pub(super) fn shared_delay(&self) -> Duration {
+        let warned = self.delays.warned.at(self.now);
+        self.measured_shared_delay().max(warned)
+    }
+
+    /// Returns the delay that several peers have shown here. Their records outlast a queue, and also members that have
+    /// stopped, so it counts only while acks are late.
+    #[inline]
+    pub(super) fn measured_shared_delay(&self) -> Duration {
+        let shared = self.delays.records.shared(self.now);
+        shared.min(self.delays.queue.at(self.now))
+    }
+
+    /// Returns `true` if the delay of some peers may be that of others in their site which answer promptly.
+    pub(super) fn doubts_network(&self) -> bool {
+        self.expects_lag() || self.is_in_outage()
+    }
+
+    #[inline]
+    pub(crate) fn is_in_outage(&self) -> bool {
+        let is_recent = |at| self.now.since(at) < self.params.probe_interval * PEER_MEMORY_PROBES;
+        self.delays.outage_at.is_some_and(is_recent)
+    }
+
+    /// Returns `true` while the backlog of a partition may fill a slow link. The first late ack would come after the
+    /// suspicions. Neither plain SWIM nor a fixed detection time allows for that.
+    #[inline]
+    pub(super) fn expects_lag(&self) -> bool {
+        self.partition.is_healing(self)
+            && self.params.lifeguard.suspicion
+            && self.params.suspicion_max_mult > 0
+            && !self.ignores_lag
+    }
+}
