@@ -220,7 +220,8 @@ impl Repair {
         members: &Members,
         cx: &Cx,
     ) -> bool {
-        // Neighbours do not pass member updates on, so those wait only for a backlog. Late acks may be of members that had paused.
+        // Neighbours do not pass member updates on, so far members take turns for those only during a backlog.
+        // Late acks may be of members that had paused.
         let is_loaded = self.has_had_backlog(cx);
         let is_spared = self.spares_far_links(cx) && (topic != Topic::Members || is_loaded);
         let slot = members.table().find((&peer.name).into());

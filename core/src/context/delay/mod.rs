@@ -1,13 +1,13 @@
 //! How late the answers of a peer may be. `docs/internals/timeouts.md` derives every timeout from this.
 //!
 //! Evidence about a peer applies to that peer. A late ack lengthens the timeouts towards its sender, and a prompt one
-//! ends that. Late acks count for other members only while nothing speaks against a link that they share:
+//! ends that. Late acks count for other members only where they may share a link:
 //!
 //! - for a whole site, from the late acks of two of its members until a prompt ack of any;
 //! - for the other side of a partition that has just healed;
 //! - for the probes, suspicions and bursts towards every member, during an outage;
 //! - for suspects, just after several peers have become late;
-//! - for repair, and for the polls and the searches towards silent peers, just after any late ack.
+//! - for repair, and for the links and the searches towards silent peers, just after a peer has become late.
 //!
 //! The files are:
 //!
@@ -111,9 +111,10 @@ pub(crate) struct Delays {
     outage_at: Option<Instant>,
     /// The delay of the peers that have just become late.
     onset: SharedDelay,
-    /// The delay of the latest acks that have waited, unless their senders are ailing, and when the last one came.
+    /// The delay of the latest acks beyond the probe timeout, unless their senders are ailing.
+    latest: Allowance,
+    /// The delay of the latest acks that have waited although their senders were not known to be late.
     queue: Allowance,
-    queued_at: Instant,
     ailing: Ailing,
     /// The delay of which this node or another has warned.
     warned: Allowance,
@@ -152,7 +153,7 @@ impl Cx {
         if is_late {
             self.counters.late_acks += 1;
             self.on_sign_of_load();
-            self.check_for_onset(from.addr, round_trip);
+            self.on_late_round_trip(from.addr, round_trip);
         }
         self.on_queue(from.addr, round_trip);
         let was_lagging = !self.peer_lag(from.addr).is_zero();
@@ -177,7 +178,7 @@ impl Cx {
         if !self.allows_for_delays() {
             return;
         }
-        self.check_for_onset(from.addr, round_trip);
+        self.on_late_round_trip(from.addr, round_trip);
         self.on_queue(from.addr, round_trip);
         if !self.is_sick(from) {
             let delay = self.delay_after(round_trip);

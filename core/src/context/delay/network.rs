@@ -16,26 +16,21 @@ use crate::member::Profile;
 pub(super) const MAX_ONSET_LAG: Duration = Duration::from_secs(1);
 
 impl Cx {
-    /// Notes that an ack has waited, perhaps in a queue that other peers share.
+    /// Notes that an ack has waited, perhaps in a queue that other peers share. That of a peer which is known to be late
+    /// or ailing is no news, so a sick member does not keep this up.
     pub(crate) fn on_queue(&mut self, peer: SocketAddr, round_trip: Duration) {
-        if self.allows_for_delays() && !self.is_ailing(peer) {
-            let delay = self.delay_after(round_trip);
+        if self.allows_for_delays() && self.peer_delay(peer).is_zero() {
+            let delay = self.delay_after(round_trip).min(MAX_ONSET_LAG);
             let memory = memory_of(delay, self.params.probe_interval);
             self.delays.queue.raise(delay, memory, self.now);
-            self.delays.queued_at = self.now;
         }
     }
 
-    /// Returns the delay of a queue that an ack has just met. The polls and the searches for a silent peer wait that long,
+    /// Returns the delay of a queue that an ack has just met. The link and the search for a silent peer wait that long,
     /// because it may be behind the same queue, which they would keep full.
     #[inline]
     pub(crate) fn queue_delay(&self) -> Duration {
-        let delay = self.delays.queue.at(self.now).min(MAX_ONSET_LAG);
-        let memory = || memory_of(delay, self.params.probe_interval);
-        match !delay.is_zero() && self.now.since(self.delays.queued_at) < memory() {
-            true => delay,
-            false => Duration::ZERO,
-        }
+        self.delays.queue.at(self.now)
     }
 
     /// Returns `true` if a peer whose checksum differs is to get no repair this time. While a queue holds data back, most
@@ -46,13 +41,16 @@ impl Cx {
         !delay.is_zero() && !self.has_turn_within(memory, peer)
     }
 
-    /// Notes a late round trip if it is news about its peer.
-    pub(super) fn check_for_onset(&mut self, peer: SocketAddr, round_trip: Duration) {
-        if self.peer_lag(peer).is_zero() && !self.is_ailing(peer) {
-            let delay = self.delay_after(round_trip);
-            self.delays
-                .onset
-                .on_late(peer, delay, self.now, self.params.probe_interval);
+    /// Notes a round trip beyond the probe timeout, unless its peer is ailing.
+    pub(super) fn on_late_round_trip(&mut self, peer: SocketAddr, round_trip: Duration) {
+        if self.is_ailing(peer) {
+            return;
+        }
+        let (delay, interval) = (self.delay_after(round_trip), self.params.probe_interval);
+        let memory = memory_of(delay, interval);
+        self.delays.latest.raise(delay, memory, self.now);
+        if self.peer_lag(peer).is_zero() {
+            self.delays.onset.on_late(peer, delay, self.now, interval);
         }
     }
 
@@ -111,7 +109,7 @@ impl Cx {
     #[inline]
     pub(super) fn measured_shared_delay(&self) -> Duration {
         let shared = self.delays.records.shared(self.now);
-        shared.min(self.delays.queue.at(self.now))
+        shared.min(self.delays.latest.at(self.now).max(self.queue_delay()))
     }
 
     /// Returns `true` if the delay of some peers may be that of others in their site which answer promptly.

@@ -127,15 +127,18 @@ fn the_probes_of_ailing_members_do_not_raise_the_usual_round_trip() {
 }
 
 #[test]
-fn a_late_ack_briefly_delays_the_work_for_silent_peers_unless_its_sender_is_ailing() {
+fn a_late_ack_briefly_delays_the_work_for_silent_peers_unless_its_sender_is_known_to_be_sick() {
     let slow = place(0, 1);
     let mut cx = after(&[(slow, LATE), (place(0, 2), PROMPT)]);
     assert_eq!(cx.queue_delay(), MAX_ONSET_LAG);
     cx.now = cx.now + cx.params.probe_interval * 10;
     assert_eq!(cx.queue_delay(), Duration::ZERO);
 
-    cx.on_declaration(slow.addr, LATE);
-    cx.on_round_trip(slow, LATE, Seen::Nothing);
+    let ailing = place(0, 3);
+    cx.on_declaration(ailing.addr, LATE / 3);
+    for sick in [slow, ailing] {
+        cx.on_round_trip(sick, LATE, Seen::Nothing);
+    }
     assert_eq!(cx.queue_delay(), Duration::ZERO);
 }
 
@@ -163,6 +166,16 @@ fn peers_that_were_late_before_they_stopped_do_not_slow_the_probes_of_an_outage(
     cx.on_outage();
     assert_eq!(cx.lag(place(0, 1)), LATE * 2);
     assert_eq!(cx.lag(place(0, 9)), Duration::ZERO);
+}
+
+#[test]
+fn short_queues_do_not_shorten_the_delay_of_an_outage() {
+    let mut cx = after(&[(place(0, 1), LATE), (place(0, 2), LATE)]);
+    cx.on_outage();
+    for host in 3..9 {
+        cx.on_round_trip(place(0, host), LATE / 9, Seen::Queue);
+    }
+    assert_eq!(cx.lag(place(0, 9)), LATE * 2);
 }
 
 #[test]
