@@ -140,8 +140,5 @@ fn repair_does_not_keep_a_shared_link_full() {
 
 #[test]
 fn the_storm_on_a_full_shared_link_ends_although_its_members_keep_refuting() {
-    for report in runs(&shared_link(100_000, 75, "80s"), 2) {
-        let prompt = report.delivered_after.iter().filter(|time| **time < 1.0);
-        assert!(prompt.count() > 15, "{report}");
-    }
+    holds(&shared_link(100_000, 120, "100s"), 2);
 }

@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use super::allowance::{Allowance, memory_of};
+use super::allowance::Allowance;
 use super::key::AddressKey;
 use super::records::MAX_PEERS;
 use super::{MAX_LAG_PROBES, PEER_MEMORY_PROBES, TIMEOUT_MARGIN};
@@ -63,8 +63,8 @@ impl Ailing {
         now: Instant,
         probe_interval: Duration,
     ) {
-        let memory = round_trip + memory_of(Duration::ZERO, probe_interval);
-        let is_recent = |at| now.since(at) < memory;
+        // A thin uplink is prompt while it idles, so a longer memory would keep its node a forwarder.
+        let is_recent = |at| now.since(at) < round_trip + probe_interval;
         if round_trip <= TIMEOUT_MARGIN {
             self.immediate_at = Some(now);
         } else if percent > 0 && self.immediate_at.is_some_and(is_recent) {

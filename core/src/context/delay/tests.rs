@@ -185,8 +185,8 @@ fn late_acks_make_a_node_ailing_unless_another_peer_has_just_answered_at_once() 
     assert!(after(&repeated).take_declaration(100).is_some());
     let after_prompt = [&[(place(0, 9), PROMPT)], &repeated[..]].concat();
     assert!(after(&after_prompt).take_declaration(100).is_none());
-    let long_after = [after_prompt, repeated.repeat(2)].concat();
-    assert!(after(&long_after).take_declaration(100).is_some());
+    let a_second_later = [after_prompt, repeated].concat();
+    assert!(after(&a_second_later).take_declaration(100).is_some());
 }
 
 #[test]
