@@ -164,7 +164,7 @@ impl<'a> RingView<'a> {
         self.profile(index).position
     }
 
-    pub(super) fn slot(self, index: usize) -> Option<Slot> {
+    fn slot(self, index: usize) -> Option<Slot> {
         self.table.find((&self.profile(index).name).into())
     }
 

@@ -67,7 +67,7 @@ pub(super) fn cover(
             if !yields_range {
                 break;
             }
-            links.push(peer(child, members.start, ring, cx), item.clone(), cx);
+            links.push(Peer::member(&child.profile, cx), item.clone(), cx);
             members.start += 1;
             child = next;
             untried = untried.saturating_sub(usize::from(!cx.is_ailing(child.profile.addr)));
@@ -93,19 +93,10 @@ pub(super) fn cover(
                 id: child.profile.id,
                 site: is_entry.then_some(own_site),
             });
-            links.push(peer(child, members.start, ring, cx), copy, cx);
+            links.push(Peer::member(&child.profile, cx), copy, cx);
         }
     }
     children
-}
-
-/// Returns the peer for the `child` at an index of the ring. The backlog of a partition delays only those on the other side.
-fn peer(child: &Record, index: usize, ring: RingView<'_>, cx: &Cx) -> Peer {
-    let is_separated = |slot| cx.partition.has_separated(slot);
-    Peer {
-        may_be_across: !cx.partition.is_healing(cx) || ring.slot(index).is_some_and(is_separated),
-        ..Peer::member(&child.profile, cx)
-    }
 }
 
 /// Returns true if one of its `successors` is a clearly better forwarder than `child`. Comparing neighbours

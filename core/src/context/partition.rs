@@ -76,7 +76,7 @@ impl Partition {
 
     /// Returns `true` while two sides are catching up with each other.
     #[inline]
-    pub(crate) fn is_healing(&self, cx: &Cx) -> bool {
+    pub(super) fn is_healing(&self, cx: &Cx) -> bool {
         cx.now < self.healing_until
     }
 }

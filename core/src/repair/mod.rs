@@ -220,15 +220,13 @@ impl Repair {
         members: &Members,
         cx: &Cx,
     ) -> bool {
-        // Neighbours do not pass member updates on, so far members take turns for those only during a backlog.
-        // Late acks may be of members that had paused.
+        // Neighbours do not pass member updates on, so those wait only for a backlog. Late acks may be of members that had paused.
         let is_loaded = self.has_had_backlog(cx);
-        let is_spared = self.spares_far_links(cx) && (topic != Topic::Members || is_loaded);
-        let slot = members.table().find((&peer.name).into());
-        match slot.filter(|&slot| sites::is_far(slot, members, cx)) {
-            Some(far) => !is_spared || sites::has_turn(far, members, cx),
-            None => !cx.spares_queue(peer),
+        if !self.spares_far_links(cx) || topic == Topic::Members && !is_loaded {
+            return true;
         }
+        let slot = members.table().find((&peer.name).into());
+        slot.is_some_and(|slot| sites::has_turn(slot, members, cx))
     }
 
     /// Returns true if a peer's summary may be answered with a request.

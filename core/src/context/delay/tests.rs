@@ -143,23 +143,6 @@ fn a_late_ack_briefly_delays_the_work_for_silent_peers_unless_its_sender_is_know
 }
 
 #[test]
-fn a_node_offers_fewer_repairs_for_a_few_seconds_after_even_the_latest_ack() {
-    let name = crate::Name::new("other").expect("a valid name");
-    let peer = Profile::new(name, place(0, 2).addr, crate::Versions::CURRENT, &[]);
-    let offers_after = |seconds| {
-        let mut cx = after(&[(place(0, 1), LATE * 10)]);
-        cx.now = cx.now + Duration::from_secs(seconds);
-        let offers = |_: &u32| {
-            cx.now = cx.now + Duration::from_millis(1);
-            !cx.spares_queue(&peer)
-        };
-        (0..600).filter(offers).count()
-    };
-    assert!((70..130).contains(&offers_after(0)));
-    assert_eq!(offers_after(6), 600);
-}
-
-#[test]
 fn peers_that_were_late_before_they_stopped_do_not_slow_the_probes_of_an_outage() {
     let mut cx = after(&[(place(0, 1), LATE), (place(0, 2), LATE)]);
     cx.now = cx.now + cx.params.probe_interval * 10;
