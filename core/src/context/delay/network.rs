@@ -52,7 +52,7 @@ impl Cx {
             .min(MAX_ONSET_LAG)
     }
 
-    /// Notes that so many members are suspects that prompt acks of the others prove nothing about them.
+    /// Records an outage. During one, every member gets the delay that several peers have shown.
     pub(crate) const fn on_outage(&mut self) {
         self.delays.outage_at = Some(self.now);
     }
