@@ -170,12 +170,13 @@ impl Cx {
     /// Handles a member's declaration that it is ailing.
     pub(crate) fn on_declaration(&mut self, member: SocketAddr, delay: Duration) {
         let (interval, timeout) = (self.params.probe_interval, self.params.probe_timeout);
+        let records = &mut self.delays.records;
         // A longer delay counts like a late ack, so it ends as soon as the member answers promptly.
         if delay > timeout {
             let delay = delay.min(interval * MAX_LAG_PROBES);
-            self.delays
-                .records
-                .on_late_peer(member, delay, self.now, interval);
+            records.on_late_peer(member, delay, true, self.now, interval);
+        } else {
+            records.on_ailing_peer(member, self.now);
         }
         let delay = delay.max(TIMEOUT_MARGIN).min(timeout);
         let memory = interval * DECLARED_PROBES;

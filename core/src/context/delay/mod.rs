@@ -159,12 +159,13 @@ impl Cx {
         let was_lagging = !self.peer_lag(from.addr).is_zero();
         let delay = self.delay_after(round_trip);
         let usual = self.usual_round_trip(from);
+        let is_ailing = self.is_ailing(from.addr);
         let records = &mut self.delays.records;
         // A slow site explains the delay of all its members.
         if records.of_site(from.region, self.now).is_zero()
             || !records.of_peer(from.addr, self.now).is_zero()
         {
-            records.on_late_peer(from.addr, delay, self.now, interval);
+            records.on_late_peer(from.addr, delay, is_ailing, self.now, interval);
         }
         if !is_sick {
             records.on_late_site(from, delay, usual, self.now, interval);

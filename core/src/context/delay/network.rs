@@ -83,7 +83,7 @@ impl Cx {
 
     /// Returns the same for the wait before events are given up. That cannot be undone, so any two late peers lengthen it.
     pub(crate) fn patience_of_probes(&self, probes: u32) -> Duration {
-        let shared = self.delays.records.shared(self.now);
+        let shared = self.delays.records.of_any_two(self.now);
         let delay = shared.max(self.delays.warned.at(self.now));
         (self.params.probe_interval + self.lag_at(delay)) * probes
     }

@@ -28,13 +28,23 @@ struct Site {
     queue: SharedDelay,
 }
 
+/// A peer whose last ack was late.
+#[derive(Debug, Clone, Copy, Default, Saved)]
+struct LatePeer {
+    allowance: Allowance,
+    /// It has declared that the fault is its own, so its delay says nothing about other members.
+    is_ailing: bool,
+}
+
 #[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Records {
     /// The peers whose last ack was late, unless their site explained that.
-    peers: SortedMap<AddressKey, Allowance>,
+    peers: SortedMap<AddressKey, LatePeer>,
     sites: Vec<Site>,
-    /// The longest delay that a site, or two peers, have at present. It is derived from the other fields.
+    /// The longest delay that a site, or two peers that are not ailing, have at present. It is derived from the fields above.
     shared: Allowance,
+    /// Since when there has been such a delay without a break.
+    shared_since: Instant,
 }
 
 impl Records {
@@ -42,7 +52,7 @@ impl Records {
     pub(super) fn of_peer(&self, addr: SocketAddr, now: Instant) -> Duration {
         self.peers
             .get(&addr.into())
-            .map_or(Duration::ZERO, |peer| peer.at(now))
+            .map_or(Duration::ZERO, |peer| peer.allowance.at(now))
     }
 
     #[inline]
@@ -63,6 +73,15 @@ impl Records {
     #[inline]
     pub(super) fn shared(&self, now: Instant) -> Duration {
         self.shared.at(now)
+    }
+
+    pub(super) const fn shared_since(&self) -> Instant {
+        self.shared_since
+    }
+
+    /// Returns the longest delay that a site or any two peers have, whether or not they are ailing.
+    pub(super) fn of_any_two(&self, now: Instant) -> Duration {
+        self.longest_of_two(|_| true, now).at(now)
     }
 
     /// Returns the usual round trip to a site, unless it has no record.
@@ -107,6 +126,7 @@ impl Records {
         &mut self,
         addr: SocketAddr,
         delay: Duration,
+        is_ailing: bool,
         now: Instant,
         probe_interval: Duration,
     ) {
@@ -114,7 +134,16 @@ impl Records {
             let peer = self.peers.entry(addr.into()).or_default();
             // The longer its round trips, the rarer is news from it.
             let memory = probe_interval.max(delay / 2) * PEER_MEMORY_PROBES;
-            peer.raise(delay, memory, now);
+            peer.allowance.raise(delay, memory, now);
+            peer.is_ailing = is_ailing;
+            self.derive_shared(now);
+        }
+    }
+
+    /// Notes that a peer has declared itself ailing, which explains its earlier acks too.
+    pub(super) fn on_ailing_peer(&mut self, addr: SocketAddr, now: Instant) {
+        if let Some(peer) = self.peers.get_mut(&addr.into()) {
+            peer.is_ailing = true;
             self.derive_shared(now);
         }
     }
@@ -156,7 +185,8 @@ impl Records {
 
     /// Forgets the peers whose delay has ended.
     pub(super) fn reap(&mut self, now: Instant) {
-        self.peers.retain(|_, peer| !peer.at(now).is_zero());
+        self.peers
+            .retain(|_, peer| !peer.allowance.at(now).is_zero());
         if self.peers.is_empty() {
             self.peers = SortedMap::new();
         }
@@ -165,8 +195,16 @@ impl Records {
 
     #[cold]
     fn derive_shared(&mut self, now: Instant) {
+        if self.shared(now).is_zero() {
+            self.shared_since = now;
+        }
+        self.shared = self.longest_of_two(|peer| !peer.is_ailing, now);
+    }
+
+    /// Returns the longest delay of a site, or of two peers that count.
+    fn longest_of_two(&self, counts: fn(&&LatePeer) -> bool, now: Instant) -> Allowance {
         let [mut longest, mut second] = [Allowance::default(); 2];
-        for &peer in self.peers.values() {
+        for peer in self.peers.values().filter(counts).map(|it| it.allowance) {
             if peer.at(now) > longest.at(now) {
                 [longest, second] = [peer, longest];
             } else if peer.at(now) > second.at(now) {
@@ -175,6 +213,6 @@ impl Records {
         }
         let sites = self.sites.iter().map(|site| site.queue.allowance);
         let shared = sites.chain([second]).max_by_key(|it| it.at(now));
-        self.shared = shared.unwrap_or_default();
+        shared.unwrap_or_default()
     }
 }

@@ -189,3 +189,33 @@ fn a_node_is_ailing_if_nearly_all_of_its_children_need_a_detour_and_not_if_half_
     assert!(declares_with_direct_one_in(20));
     assert!(!declares_with_direct_one_in(2));
 }
+
+#[test]
+fn peers_that_declare_themselves_ailing_stop_delaying_others_in_an_outage() {
+    for declared in [PROMPT, LATE * 2] {
+        let mut cx = after(&[
+            (place(0, 1), LATE),
+            (place(0, 2), LATE),
+            (place(0, 3), PROMPT),
+        ]);
+        cx.on_outage();
+        assert_eq!(cx.lag(place(0, 9)), LATE * 2);
+        let patience = cx.patience_of_probes(1);
+        cx.on_declaration(place(0, 1).addr, declared);
+        assert_eq!(cx.lag(place(0, 9)), Duration::ZERO);
+        assert_eq!(cx.lag(place(0, 1)), LATE * 2);
+        assert_eq!(cx.patience_of_probes(1), patience);
+    }
+}
+
+#[test]
+fn a_node_warns_of_a_lag_that_lasts_and_not_of_the_late_acks_that_end_a_pause() {
+    let mut cx = after(&[(place(0, 1), LATE), (place(0, 2), LATE)]);
+    cx.on_outage();
+    cx.on_round_trip(place(0, 3), PROMPT, Seen::Nothing);
+    assert_eq!(cx.take_lag_warning(100), None);
+
+    cx.now = cx.now + cx.params.probe_timeout;
+    cx.on_round_trip(place(0, 3), PROMPT, Seen::Nothing);
+    assert_eq!(cx.take_lag_warning(100), Some(LATE * 2));
+}
