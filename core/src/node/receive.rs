@@ -42,6 +42,7 @@ impl Node {
         if self.cx.phase == Phase::Stopped {
             return;
         }
+        self.check_for_overdue_timer();
         if let Some(bytes) = self.transport.accept_datagram(bytes, &mut self.cx) {
             self.receive(from, bytes);
         }

@@ -42,7 +42,7 @@ impl Node {
         is_expected
     }
 
-    /// Tells the cluster if the latest ack shows that this node is ailing, or that some link is full.
+    /// Tells the cluster if the latest input shows that this node is ailing, or that some link is full.
     #[inline]
     pub(super) fn share_delays(&mut self) {
         let members = self.members.table().live();

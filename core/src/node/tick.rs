@@ -21,14 +21,12 @@ impl Node {
     #[inline]
     pub fn handle_tick(&mut self, now: Instant) {
         self.begin_input(now, || Input::Tick);
-        let expected = self.cx.timers.first();
         if self.cx.phase == Phase::Stopped {
             return;
         }
         let now = self.cx.now;
-        if now > expected {
-            self.on_late_tick(now.since(expected));
-        }
+        let late = self.check_for_overdue_timer();
+        self.compensate_stall(late);
         let mut from = 0;
         while let Some((timer, next)) = self.cx.timers.take_due(from, now) {
             self.on_timer(timer);
@@ -97,15 +95,23 @@ impl Node {
         }
     }
 
+    /// Returns how long the first timer has been due, and counts that against this node's health. An overloaded node reads
+    /// many datagrams between two ticks, so those check it too.
     #[inline]
-    fn on_late_tick(&mut self, late: Duration) {
-        self.cx.on_late_tick(late);
-        self.share_delays();
-        self.compensate_stall(late);
+    pub(super) fn check_for_overdue_timer(&mut self) -> Duration {
+        let due = self.cx.timers.first();
+        if self.cx.now <= due {
+            return Duration::ZERO;
+        }
+        if self.cx.on_overdue_timer(due) {
+            self.share_delays();
+        }
+        self.cx.now.since(due)
     }
 
     /// Extends suspicions by the duration of a stall, during which refutations could not be
     /// received. A stall also lowers local health.
+    #[inline]
     fn compensate_stall(&mut self, late: Duration) {
         if late < self.cx.params.probe_interval || !self.cx.params.lifeguard.suspicion {
             return;

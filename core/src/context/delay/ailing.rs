@@ -44,8 +44,8 @@ pub(super) struct Ailing {
     late_at: Instant,
     /// When an ack has last come without any delay.
     immediate_at: Option<Instant>,
-    /// When a tick has last come late.
-    late_tick_at: Option<Instant>,
+    /// When a timer has last been counted as overdue.
+    overdue_at: Option<Instant>,
     /// The timeouts that members have asked for, including this node.
     declared: SortedMap<AddressKey, Allowance>,
     /// The delay that this node has last asked for, until it is time to ask again.
@@ -101,17 +101,23 @@ impl Ailing {
 }
 
 impl Cx {
-    /// Notes that a tick has come `late`, because inputs queue for this node or it does not get to run. No peer can be to
-    /// blame for that, so it counts for up to two late acks, of which an overloaded node reads too few.
+    /// Notes that a timer which was `due` has not fired yet, because inputs queue for this node or it does not get to run.
+    /// No peer can be to blame for that, so it counts for up to two late acks, of which an overloaded node reads too few.
+    ///
+    /// Returns `true` if it counts. No time counts twice, however many inputs precede the tick.
     #[inline]
-    pub(crate) fn on_late_tick(&mut self, late: Duration) {
-        if late > self.params.probe_timeout / 2 && self.allows_for_delays() {
-            self.delays.ailing.late_tick_at = Some(self.now);
+    pub(crate) fn on_overdue_timer(&mut self, due: Instant) -> bool {
+        let counted_until = self.delays.ailing.overdue_at.unwrap_or(due);
+        let late = self.now.since(due.max(counted_until));
+        let counts = late > self.params.probe_timeout / 2 && self.allows_for_delays();
+        if counts {
+            self.delays.ailing.overdue_at = Some(self.now);
             let is_stall = late >= self.params.probe_interval;
             self.delays
                 .ailing
                 .add(late, if is_stall { 400 } else { 200 });
         }
+        counts
     }
 
     /// Notes that a child to which this node forwards has acknowledged on a detour. A node that needs one to nearly every
@@ -138,7 +144,7 @@ impl Cx {
     #[inline]
     pub(crate) fn is_starved(&self) -> bool {
         let is_recent = |at| self.now.since(at) < self.params.probe_interval * PEER_MEMORY_PROBES;
-        self.delays.ailing.late_tick_at.is_some_and(is_recent) && self.is_ailing(self.addr)
+        self.delays.ailing.overdue_at.is_some_and(is_recent) && self.is_ailing(self.addr)
     }
 
     /// Returns the timeout to ask a cluster of `members` for, if this node is ailing and has to declare that.

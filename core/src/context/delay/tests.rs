@@ -219,3 +219,18 @@ fn a_node_warns_of_a_lag_that_lasts_and_not_of_the_late_acks_that_end_a_pause() 
     cx.on_round_trip(place(0, 3), PROMPT, Seen::Nothing);
     assert_eq!(cx.take_lag_warning(100), Some(LATE * 2));
 }
+
+#[test]
+fn a_node_whose_timer_stays_overdue_is_ailing_and_one_that_has_paused_once_is_not() {
+    let is_ailing_after = |input_times: [u64; 5]| {
+        let mut cx = Cx::alone(Config::lan());
+        let due = cx.now;
+        for millis in input_times {
+            cx.now = due + Duration::from_millis(millis);
+            cx.on_overdue_timer(due);
+        }
+        cx.take_declaration(100).is_some()
+    };
+    assert!(is_ailing_after([300, 600, 900, 1_200, 1_500]));
+    assert!(!is_ailing_after([5_000, 5_000, 5_001, 5_002, 5_003]));
+}
