@@ -10,6 +10,7 @@
 //! - `overdue`: the wait before a large cluster is notified of a suspicion
 //! - `census`, `outage`: noticing that most of the cluster is out of reach
 //! - `round_trips`: what acks show about the delay of their senders
+//! - `indirect`: the helpers and the stream that a probe uses after its timeout
 //! - `helper`: indirect probes for peers
 //! - `refute`: direct replies to peers that accuse this node
 //! - `lossy`: identifying members that lose packets
@@ -18,15 +19,17 @@ mod awareness;
 mod census;
 mod contested;
 mod helper;
+mod indirect;
 pub(crate) mod lossy;
 mod outage;
 mod overdue;
 mod refute;
 pub(crate) mod round_trips;
+#[cfg(test)]
+mod tests;
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -50,17 +53,11 @@ use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::membership::accusations::Silent;
 use crate::membership::order::Order;
-use crate::membership::table::record::{Record, State};
+use crate::membership::table::record::State;
 use crate::paths::Arrival;
 use crate::rng::{Purpose, Rng};
 use crate::sorted::SortedMap;
 use crate::time::Instant;
-
-/// The first gossip protocol version that supports nacks.
-const NACK_SINCE: u8 = 4;
-
-/// The first gossip protocol version that supports pings over streams.
-const STREAM_PING_SINCE: u8 = 3;
 
 /// Refused connections count only if at least this many helpers were asked, and all were refused.
 const MIN_REFUSALS: usize = 2;
@@ -234,95 +231,10 @@ impl Detector {
         self.contested.insert(slot);
     }
 
-    /// Starts indirect probes. Returns the member to ping over a stream, and the sequence number.
-    pub(crate) fn ask_helpers(
-        &mut self,
-        members: &Members,
-        cx: &mut Cx,
-    ) -> Option<(u32, Arc<Profile>)> {
-        let probe = self.probe.as_mut()?;
-        probe.indirect = true;
-        // The indirect stage gets its full time even after a late wake-up. The next probe is
-        // delayed, because only one may be in flight.
-        let stage = cx
-            .params
-            .probe_interval
-            .saturating_sub(cx.params.probe_timeout);
-        probe.end = probe
-            .end
-            .max(cx.now + stage + members.lag(probe.slot, cx) / 2);
-        cx.timers.set(Timer::ProbeEnd, probe.end);
-        cx.timers.set(Timer::Probe, probe.end);
-
-        let seq = probe.seq;
-        let slot = probe.slot;
-        let profile = Arc::clone(&members.get(slot)?.profile);
-        cx.delays
-            .pings
-            .insert(seq, &profile.name, profile.addr, probe.sent);
-        for helper in helpers(self.rng.next_u64(), slot, members, cx, |_| true) {
-            let understands_nack = helper.versions.protocol_max >= NACK_SINCE;
-            let nack = cx.params.lifeguard.probe && understands_nack;
-            probe.nacks_expected += i32::from(nack);
-            cx.push(Output::IndirectPing {
-                seq,
-                target: Box::new((profile.name.clone(), profile.addr)),
-                helper: cx.dest(&helper),
-                nack,
-                dial: false,
-            });
-        }
-        let streams = cx.params.stream_ping && profile.versions.protocol_max >= STREAM_PING_SINCE;
-        streams.then_some((seq, profile))
-    }
-
     /// Repeats the ping of the probe in flight, if it is for a member to which there is a new path.
     pub(crate) fn ping_again(&self, slot: Slot, member: &Profile, cx: &mut Cx) {
         if let Some(probe) = self.probe.as_ref().filter(|probe| probe.slot == slot) {
             cx.ping(probe.seq, &member.name, cx.dest(member));
-        }
-    }
-
-    pub(crate) fn set_stream(&mut self, stream: StreamId) {
-        if let Some(probe) = &mut self.probe {
-            probe.stream = Some(stream);
-        }
-    }
-
-    /// Asks helpers to dial a member that has refused a connection, to rule out a firewall between
-    /// the two nodes.
-    pub(crate) fn request_indirect_dials(&mut self, seq: u32, members: &Members, cx: &mut Cx) {
-        let Some(probe) = self.probe.as_mut().filter(|probe| probe.seq == seq) else {
-            return;
-        };
-        probe.stream_refused = true;
-        let slot = probe.slot;
-        let Some(member) = members.get(slot).map(|record| &record.profile) else {
-            return;
-        };
-        if cx.params.refusal_timeout.is_zero() {
-            return;
-        }
-        let understands = |helper: &Profile| cx.dest(helper).extended;
-        for helper in helpers(self.rng.next_u64(), slot, members, cx, understands) {
-            probe.witnesses += 1;
-            cx.push(Output::IndirectPing {
-                seq,
-                target: Box::new((member.name.clone(), member.addr)),
-                helper: cx.dest(&helper),
-                nack: false,
-                dial: true,
-            });
-        }
-    }
-
-    /// Records that the probed member has refused a helper's connection.
-    pub(crate) fn on_refused(&mut self, seq: u32, helper: SocketAddr) {
-        if let Some(probe) = self.probe.as_mut().filter(|probe| probe.seq == seq)
-            && probe.refused.len() < usize::from(probe.witnesses)
-            && !probe.refused.contains(&helper)
-        {
-            probe.refused.push(helper);
         }
     }
 
@@ -403,19 +315,6 @@ impl Detector {
         self.probe.as_ref().map(|probe| probe.slot)
     }
 
-    /// Returns `true` if a helper of the probe in flight has not answered.
-    pub(crate) fn misses_nacks(&self) -> bool {
-        self.probe
-            .as_ref()
-            .is_some_and(|probe| probe.nacks < probe.nacks_expected)
-    }
-
-    /// Takes the probe's stream, which must be closed before the probe ends.
-    #[inline]
-    pub(crate) fn take_stream(&mut self) -> Option<StreamId> {
-        self.probe.as_mut()?.stream.take()
-    }
-
     #[inline]
     pub(crate) fn on_ack(
         &mut self,
@@ -443,8 +342,11 @@ impl Detector {
             && let Some(record) = members.get(probe.slot)
         {
             // The probe's interval was extended for the helpers of a lagging member. After an ack, only the lag of
-            // its whole site delays the next probe.
-            let pause = cx.site_lag(Place::of_member(probe.slot, &record.profile, cx)) * 2;
+            // its whole site delays the next probe, and only if this one has met it.
+            let pause = match cx.now.since(probe.sent) > cx.params.probe_timeout {
+                true => cx.site_lag(Place::of_member(probe.slot, &record.profile, cx)) * 2,
+                false => Duration::ZERO,
+            };
             let next = probe.sent + self.scaled(cx.params.probe_interval, cx) + pause;
             cx.timers.set_earlier(Timer::Probe, next.max(cx.now));
         }
@@ -471,23 +373,6 @@ impl Detector {
         Acked::Direct { slot, sent }
     }
 
-    /// Records that a helper got no ack either.
-    pub(crate) fn on_nack(&mut self, seq: u32, cx: &mut Cx) {
-        match &mut self.probe {
-            Some(probe) if probe.seq == seq => probe.nacks += 1,
-            _ => cx.counters.dropped_stale_acks += 1,
-        }
-    }
-
-    /// Handles the end of the stream ping. After a success the probe stays open, so that an ack can
-    /// still show that datagrams work.
-    pub(crate) fn on_stream_ping_done(&mut self, seq: u32, answered: bool) {
-        if let Some(probe) = self.probe.as_mut().filter(|probe| probe.seq == seq) {
-            probe.stream_acked |= answered;
-            probe.stream = None;
-        }
-    }
-
     pub(crate) const fn health(&self) -> u8 {
         self.awareness.score()
     }
@@ -512,85 +397,6 @@ impl Detector {
         match cx.params.lifeguard.probe {
             true => self.awareness.scale(duration),
             false => duration,
-        }
-    }
-}
-
-/// Picks random live members as helpers, and prefers those that answer promptly.
-fn helpers(
-    key: u64,
-    probed: Slot,
-    members: &Members,
-    cx: &Cx,
-    eligible: impl Fn(&Profile) -> bool,
-) -> Vec<Arc<Profile>> {
-    let order = Order::new(key, members.table().slots());
-    let others = order.filter(|&helper| helper != cx.me && helper != probed);
-    let others = others
-        .filter_map(|helper| members.get(helper))
-        .filter(|record| record.state() == State::Alive && eligible(&record.profile));
-    let is_prompt = |record: &&Record| cx.peer_delay(record.profile.addr).is_zero();
-    let prompt = others.clone().filter(is_prompt);
-    prompt
-        .chain(others.filter(|record| !is_prompt(record)))
-        .take(usize::from(cx.params.indirect_checks))
-        .map(|record| Arc::clone(&record.profile))
-        .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Config;
-    use crate::Name;
-    use crate::Versions;
-    use crate::membership::table::Table;
-    use crate::membership::table::record::Record;
-
-    /// Returns a table with `me` and one peer.
-    fn two() -> Members {
-        let mut members = Members::new(Table::new(7));
-        for (name, host) in [("me", 1), ("other", 2)] {
-            let name = Name::new(name).expect("a valid name");
-            let addr = SocketAddr::from(([10, 0, 0, host], 7946));
-            let profile = Arc::new(Profile::new(name, addr, Versions::CURRENT, &[]));
-            members.insert(Record::new(profile, 1, State::Alive));
-        }
-        members
-    }
-
-    #[test]
-    fn a_probe_succeeds_with_a_timely_ack_and_fails_without_one() {
-        for answers in [true, false] {
-            let mut cx = Cx::alone(Config::lan());
-            let members = two();
-            let mut detector = Detector::new(&cx.params, [1; 32]);
-            detector.begin_probe(&members, &mut cx);
-            assert!(detector.probes(1));
-            let Some(Output::Ping { seq, .. }) = cx.outbox.pop() else {
-                panic!("it pings");
-            };
-            assert!(matches!(
-                detector.on_ack(seq + 1, Arrival::default(), &members, &mut cx),
-                Acked::Unknown
-            ));
-            if answers {
-                let acked = detector.on_ack(seq, Arrival::default(), &members, &mut cx);
-                assert!(matches!(acked, Acked::Direct { slot: 1, .. }));
-            } else {
-                cx.now = cx.timers.at(Timer::ProbeTimeout);
-                let tried = detector.ask_helpers(&members, &mut cx);
-                assert_eq!(tried.map(|(seq, _)| seq), Some(seq), "over a stream, too");
-                cx.now = cx.timers.at(Timer::ProbeEnd);
-            }
-            let failed = detector.end_probe(false, &members, &mut cx);
-            let silent = Silent {
-                slot: 1,
-                seq: Some(seq),
-                refused: false,
-                overdue_for: Duration::ZERO,
-            };
-            assert_eq!(failed, (!answers).then_some(silent));
         }
     }
 }
