@@ -200,13 +200,16 @@ impl Broadcast {
         // Each batch changes the ring, and a leaf should not sort it again just to find no children.
         let is_leaf =
             received.members == 0 && Payload::decode(payload).is_some_and(|it| it.is_batch());
-        // A parent may have missed the declaration of a starved node. It takes back a range that the ack does not cover.
+        // A parent takes back a range that the ack does not cover. It may have missed the declaration of a starved node.
         if span == 0 || is_leaf || cx.is_starved() || payload.len() > largest_piece(cx) {
             return 0;
         }
         let ring = self.ring.view(members.table());
         let after = members.own(cx).profile.position;
         let sector = Sector { after, span };
+        if tree::is_far_from(sector, ring, cx) {
+            return 0;
+        }
         let known = ring.members(sector).len();
         if known > 0
             && let Some(sector) = self.forwarded.extend(payload, sector)

@@ -7,6 +7,7 @@ use core::time::Duration;
 use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::congestion::queueing_limit;
 use super::item::Item;
 use super::link::Link;
 use super::links::{Links, NEAR};
@@ -99,6 +100,21 @@ pub(super) fn cover(
     children
 }
 
+/// Returns true if several of this node's children in a sector lag, and at least half of them. This node is then the one
+/// that is far from the others, or was until a moment ago, and its links are still slow.
+pub(super) fn is_far_from(sector: Sector, ring: RingView<'_>, cx: &Cx) -> bool {
+    if !cx.has_late_peers() {
+        return false;
+    }
+    let (mut children, mut lagging) = (0, 0);
+    for (members, _) in ring.split(sector) {
+        let addr = ring.get(members.start).profile.addr;
+        children += 1;
+        lagging += usize::from(!cx.is_ailing(addr) && !cx.peer_lag(addr).is_zero());
+    }
+    lagging > 1 && lagging * 2 >= children
+}
+
 /// Returns true if one of its `successors` is a clearly better forwarder than `child`. Comparing neighbours
 /// tells a slow member from a distant one.
 fn is_slower<'a>(
@@ -128,6 +144,8 @@ fn forwarding_delay(member: &Record, links: &Links, cx: &Cx) -> Option<Duration>
     };
     match links.get(member.profile.id) {
         Some(link) if link.is_silent() => None,
+        // The timeouts of a detour are longer by this, so a bypass would begin late.
+        Some(link) if link.is_detoured => Some(late.max(link.delay(cx.now) + queueing_limit(cx))),
         Some(link) => Some(late.max(link.delay(cx.now))),
         None => Some(late),
     }

@@ -194,6 +194,8 @@ impl Link {
 
     /// Handles an ack, and returns the packet's items that no other ack has covered.
     pub(super) fn on_ack(&mut self, seq: u32, flight: Flight, cx: &Cx) -> Vec<Item> {
+        self.round_trip
+            .forget_ended_delay(flight, cx.params.probe_timeout);
         let queueing = self
             .round_trip
             .on_ack(flight, cx.usual_round_trip(Place::of_link(&self.peer, cx)));
