@@ -14,7 +14,7 @@ use crate::push_pull::write::LocalState;
 use crate::queries::respond::relayed;
 use crate::wire::Wire;
 use crate::wire::message::{
-    Ack, Checksums, Message, Nack, Payload, Ping, SerfMessage, StreamMessage,
+    Ack, Checksums, Message, Nack, Payload, Ping, SerfMessage, StreamMessage, Topic,
 };
 
 impl Node {
@@ -104,6 +104,14 @@ impl Node {
             .flatten()
     }
 
+    /// Returns the checksums for a helper, which compares them in place of the silent member. Repair would otherwise
+    /// pause with each failed probe. The members are left out, because they are probably about to change.
+    fn checksums_for_helper(&mut self, helper: Dest) -> Option<Checksums> {
+        let mut checksums = self.checksums_for(helper)?;
+        checksums.topics[Topic::Members as usize] = 0;
+        Some(checksums)
+    }
+
     /// Returns `None` if there is nothing to send.
     fn render(&mut self, output: Output, buf: &mut Vec<u8>) -> Option<Action> {
         match output {
@@ -114,7 +122,12 @@ impl Node {
                 nack,
                 dial,
             } => {
-                sent(self.pack(|it| it.write_indirect_ping(seq, &target, helper, nack, dial, buf)))
+                let sums = (!dial).then(|| self.checksums_for_helper(helper)).flatten();
+                sent(
+                    self.pack(|it| {
+                        it.write_indirect_ping(seq, &target, helper, nack, dial, sums, buf)
+                    }),
+                )
             }
             Output::Nack { seq, to } => {
                 sent(self.pack(|it| it.packet(to, buf, Message::Nack(Nack { seq }))))

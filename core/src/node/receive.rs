@@ -312,8 +312,14 @@ impl Node {
     }
 
     fn on_indirect_ping(&mut self, from: SocketAddr, wire: Wire, ping: &IndirectPing<'_>) {
-        let Self { cx, members, .. } = self;
         let requester = given_or(ping.source, from);
+        if let Some(theirs) = self.repair.received.take() {
+            self.on_checksums(theirs, |members| {
+                let named = members.named(ping.source_name);
+                named.filter(|it| it.profile.addr == requester)
+            });
+        }
+        let Self { cx, members, .. } = self;
         let requester = cx.answer_to(members, ping.source_name, requester, wire);
         let target = cx.dest_named(members, ping.target, ping.target_addr, false);
         self.detector.on_indirect_ping(ping, requester, target, cx);

@@ -11,11 +11,15 @@ use crate::context::query::{QueuedQuery, ReplyTo, Response};
 use crate::gossip::accusation;
 use crate::limits::RESPONSE_PACKET;
 use crate::member::{Name, Slot};
-use crate::wire::message::{IndirectPing, Message, RawName, Relay, SerfMessage};
+use crate::wire::message::{Checksums, IndirectPing, Message, RawName, Relay, SerfMessage};
 use crate::wire::{Wire, memberlist, native};
 
 impl Packer<'_> {
     /// Asks a helper to ping a member, or to `dial` it.
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "they are the fields of the packet"
+    )]
     pub(crate) fn write_indirect_ping(
         &mut self,
         seq: u32,
@@ -23,6 +27,7 @@ impl Packer<'_> {
         helper: Dest,
         nack: bool,
         dial: bool,
+        checksums: Option<Checksums>,
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
         let name = self.cx.name.clone();
@@ -38,7 +43,7 @@ impl Packer<'_> {
             true => Message::IndirectDial(ping),
             false => Message::IndirectPing(ping),
         };
-        self.packet(helper, buf, message)
+        self.filled_packet(helper, buf, checksums, Some(message), &[], Fill::Sent)
     }
 
     /// Writes a gossip packet, which begins with the accusation of `accused`.

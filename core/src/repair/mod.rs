@@ -119,7 +119,7 @@ pub(crate) struct Applied {
 
 #[derive(Debug, Clone, Default, Saved)]
 pub(crate) struct Repair {
-    /// The checksums that precede the ping or ack in the packet being read.
+    /// The checksums that precede the ping, indirect ping or ack in the packet being read.
     pub(crate) received: Option<Checksums>,
     agreed_until: Instant,
     topics: [Schedule; Topic::COMPARED.len()],
@@ -240,13 +240,15 @@ impl Repair {
         if self.fetches.awaits_summary(topic, peer) {
             return true;
         }
-        let in_flight = self.fetches.in_flight(topic, cx);
         let is_paused = self.topics[topic as usize].backoff.is_active(cx);
-        if in_flight == 0 && !is_paused && !self.is_receiving_backlog(topic, cx) {
+        if !self.fetches.blocks(topic, peer, cx)
+            && !is_paused
+            && !self.is_receiving_backlog(topic, cx)
+        {
             return true;
         }
         topic != Topic::Members
-            && in_flight < MAX_FETCHES
+            && self.fetches.in_flight(topic, cx) < MAX_FETCHES
             && !self.fetches.awaits_delta(topic, peer, cx)
             && is_neighbour()
     }

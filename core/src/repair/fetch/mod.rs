@@ -3,6 +3,9 @@
 //! A fetch begins with a small delta, and sizes each further one by the time that the last has taken. Every delta
 //! is useful by itself, so little is lost if the transfer stops, or if a neighbour supplies the same data sooner.
 
+#[cfg(test)]
+mod tests;
+
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -95,6 +98,16 @@ impl Fetches {
     pub(super) fn in_flight(&self, topic: Topic, cx: &Cx) -> usize {
         let is_in_flight = |fetch: &&Fetch| fetch.topic == topic && cx.now < fetch.deadline;
         self.fetches.iter().filter(is_in_flight).count()
+    }
+
+    /// Returns true if a fetch in flight keeps a peer's offer from being taken. One from a late peer leaves room for a
+    /// prompt one, so a sick member holds up no repair among the others.
+    pub(super) fn blocks(&self, topic: Topic, offerer: SocketAddr, cx: &Cx) -> bool {
+        let is_late = |peer| !cx.peer_delay(peer).is_zero();
+        let yields = |fetch: &Fetch| is_late(fetch.peer) && !is_late(offerer);
+        let blocks =
+            |fetch: &Fetch| fetch.topic == topic && cx.now < fetch.deadline && !yields(fetch);
+        self.in_flight(topic, cx) >= MAX_FETCHES || self.fetches.iter().any(blocks)
     }
 
     /// Returns true if a fetch in flight is likely to close this node's gaps: it has asked for them, or its peer is answering.
@@ -274,98 +287,4 @@ fn silence(peer: SocketAddr, cx: &Cx) -> Duration {
     cx.time_of_probes(1)
         .max(cx.params.probe_interval + cx.peer_lag(peer))
         * SILENCE_PROBES
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const TOPIC: Topic = Topic::Events;
-
-    fn peer(host: u8) -> SocketAddr {
-        SocketAddr::from(([10, 0, 0, host], 7946))
-    }
-
-    /// Receives deltas at a rate, and returns their budgets in KiB.
-    fn budgets(kib_per_second: u32) -> [u32; 6] {
-        let mut cx = Cx::alone(crate::Config::lan());
-        let mut fetches = Fetches::default();
-        [(); 6].map(|()| {
-            let budget = fetches.begin(TOPIC, peer(2), 0, false, &cx);
-            fetches.on_fragment(peer(2), &cx);
-            cx.now = cx.now + Duration::from_secs((budget >> 10).into()) / kib_per_second;
-            let ended = fetches.on_delta(TOPIC, peer(2));
-            fetches.resume(TOPIC, peer(2), ended, budget as usize, &cx);
-            budget >> 10
-        })
-    }
-
-    #[test]
-    fn deltas_grow_until_one_takes_a_probe_timeout() {
-        assert_eq!(budgets(1), [2; 6]);
-        assert_eq!(budgets(32), [2, 8, 16, 16, 16, 16]);
-        assert_eq!(budgets(10_000), [2, 8, 32, 128, 512, 512]);
-    }
-
-    #[test]
-    fn a_request_times_out_after_silence_even_at_a_late_peer() {
-        let mut cx = Cx::alone(crate::Config::lan());
-        let mut fetches = Fetches::default();
-        fetches.begin(TOPIC, peer(2), 0, false, &cx);
-        cx.now = cx.now + cx.params.probe_timeout;
-        assert_eq!(fetches.in_flight(TOPIC, &cx), 0);
-
-        for _ in 0..3 {
-            fetches.on_fragment(peer(2), &cx);
-            cx.now = cx.now + cx.params.probe_interval * 2;
-            assert!(fetches.awaits_delta(TOPIC, peer(2), &cx));
-        }
-        cx.on_declaration(peer(3), cx.params.probe_timeout);
-        fetches.begin(TOPIC, peer(3), 0, false, &cx);
-        cx.now = cx.now + cx.params.probe_interval * 2;
-        assert_eq!(fetches.in_flight(TOPIC, &cx), 0);
-        assert!(fetches.on_delta(TOPIC, peer(3)).is_some());
-    }
-
-    /// Returns whether a request is still awaited after five probe intervals, while other members lag.
-    fn is_awaited_during_a_lag(is_acknowledged: bool, is_answered: bool) -> bool {
-        let mut cx = Cx::alone(crate::Config::lan());
-        cx.on_lag_warning(cx.params.probe_interval * 2);
-        cx.on_outage();
-        let mut fetches = Fetches::default();
-        fetches.begin(TOPIC, peer(2), 0, false, &cx);
-        fetches.on_sent(TOPIC, peer(2), 2, false);
-        if is_answered {
-            fetches.on_fragment(peer(2), &cx);
-        }
-        for _ in 0..5 {
-            fetches.shorten_waits(|_| !is_acknowledged, &cx);
-            cx.now = cx.now + cx.params.probe_interval;
-        }
-        fetches.in_flight(TOPIC, &cx) > 0
-    }
-
-    #[test]
-    fn a_stalled_answer_is_awaited_for_no_longer_than_its_peer_lags() {
-        let mut cx = Cx::alone(crate::Config::lan());
-        cx.on_declaration(peer(2), cx.params.probe_interval * 8);
-        let mut fetches = Fetches::default();
-        fetches.begin(TOPIC, peer(2), 0, false, &cx);
-        fetches.on_fragment(peer(2), &cx);
-        for (has_recovered, in_flight) in [(false, 1), (true, 0)] {
-            if has_recovered {
-                cx.forget_delay(peer(2));
-            }
-            fetches.shorten_waits(|_| false, &cx);
-            cx.now = cx.now + cx.params.probe_interval * SILENCE_PROBES;
-            assert_eq!(fetches.in_flight(TOPIC, &cx), in_flight);
-        }
-    }
-
-    #[test]
-    fn a_lag_does_not_prolong_the_wait_for_a_peer_that_ignores_a_request() {
-        assert!(!is_awaited_during_a_lag(true, false));
-        assert!(is_awaited_during_a_lag(false, false));
-        assert!(is_awaited_during_a_lag(true, true));
-    }
 }
