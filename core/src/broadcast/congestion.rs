@@ -142,7 +142,7 @@ impl RoundTrip {
 }
 
 /// Returns how long packets may wait in the queues on their path. It leaves room for a probe to be answered in time.
-pub(super) fn queueing_limit(cx: &Cx) -> Duration {
+pub(crate) fn queueing_limit(cx: &Cx) -> Duration {
     cx.params.probe_timeout / 3
 }
 

@@ -363,7 +363,8 @@ impl Node {
                 }
                 self.share_delays();
                 if let Some(theirs) = checksums {
-                    self.on_checksums(theirs, |members| members.get(slot));
+                    let round_trip = self.cx.now.since(sent);
+                    self.repair_handler().on_probe_ack(theirs, slot, round_trip);
                 } else if !self.events.buffer.has_joined() {
                     // Repair begins only after the first push/pull.
                     self.push_pull.exchange_soon(&mut self.cx);

@@ -220,13 +220,15 @@ impl Repair {
         members: &Members,
         cx: &Cx,
     ) -> bool {
-        // Neighbours do not pass member updates on, so those wait only for a backlog. Late acks may be of members that had paused.
+        // Neighbours do not pass member updates on, so far members take turns for those only during a backlog.
+        // Late acks may be of members that had paused.
         let is_loaded = self.has_had_backlog(cx);
-        if !self.spares_far_links(cx) || topic == Topic::Members && !is_loaded {
-            return true;
-        }
+        let is_spared = self.spares_far_links(cx) && (topic != Topic::Members || is_loaded);
         let slot = members.table().find((&peer.name).into());
-        slot.is_some_and(|slot| sites::has_turn(slot, members, cx))
+        match slot.filter(|&slot| sites::is_far(slot, members, cx)) {
+            Some(far) => !is_spared || sites::has_turn(far, members, cx),
+            None => !cx.spares_queue(peer),
+        }
     }
 
     /// Returns true if a peer's summary may be answered with a request.

@@ -25,10 +25,10 @@ pub(crate) fn neighbours(tree: &mut Broadcast, members: &Members, cx: &Cx) -> Ve
     tree.neighbours(|slot| !cx.partition.has_separated(slot), members, cx)
 }
 
-/// Returns `true` if a member may be offered a repair now. A few members of a far site fetch for all of it.
+/// Returns `true` if a far member may be offered a repair now. A few members of its site fetch for all of it.
 pub(super) fn has_turn(slot: Slot, members: &Members, cx: &Cx) -> bool {
-    let Some(peer) = members.get(slot).filter(|_| is_far(slot, members, cx)) else {
-        return true;
+    let Some(peer) = members.get(slot) else {
+        return false;
     };
     let rivals = if members.is_in_other_region(slot, cx) {
         members.size_of_region(&peer.profile)

@@ -6,13 +6,14 @@ use core::time::Duration;
 use super::fetch::MAX_BUDGET;
 use super::{Applied, Repair, sites};
 use crate::batch::{Batcher, uses_batches};
-use crate::broadcast::Broadcast;
+use crate::broadcast::{Broadcast, queueing_limit};
 use crate::clock::LamportClock;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::context::{Cx, GAP_TIMEOUT_PROBES};
 use crate::events::Events;
 use crate::kv::States;
+use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
 use crate::probe::Detector;
@@ -90,6 +91,27 @@ impl RepairHandler<'_> {
         });
         if let Some(peer) = self.repair_peer(member) {
             self.send_summary(&peer, topic);
+        }
+    }
+
+    /// Handles the checksums on the direct ack of a probe.
+    ///
+    /// While a queue is suspected, members make few offers. One that has answered promptly is not behind that queue, so this
+    /// node asks it for its summaries.
+    #[inline]
+    pub(crate) fn on_probe_ack(&mut self, theirs: Checksums, slot: Slot, round_trip: Duration) {
+        let Some(topics) = self.compare(theirs, &move |members| members.get(slot)) else {
+            return;
+        };
+        for topic in topics {
+            let asks = !self.cx.queue_delay().is_zero()
+                && round_trip <= queueing_limit(self.cx) / 2
+                && !sites::is_far(slot, self.members, self.cx);
+            if !asks {
+                self.offer(topic, |members| members.get(slot));
+            } else if let Some(peer) = self.repair_peer(self.members.get(slot)) {
+                self.send_repair(&peer, topic, RepairStep::Continue, &[]);
+            }
         }
     }
 

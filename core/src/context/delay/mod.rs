@@ -7,7 +7,7 @@
 //! - for the other side of a partition that has just healed;
 //! - for the probes, suspicions and bursts towards every member, during an outage;
 //! - for suspects, just after several peers have become late;
-//! - for the links and the searches towards silent peers, just after a peer has become late.
+//! - for repair, and for the links and the searches towards silent peers, just after a peer has become late.
 //!
 //! The files are:
 //!
@@ -316,13 +316,15 @@ impl Cx {
     /// about that lag, so it is that much rarer.
     #[inline]
     pub(crate) fn takes_turn(&self, peer: &Profile) -> bool {
-        if !self.has_late_peers() {
-            return true;
-        }
-        let interval = self.params.probe_interval.as_nanos().max(1);
-        let turns = 1 + self.peer_lag(peer.addr).as_nanos() / interval;
+        !self.has_late_peers()
+            || self.has_turn_within(self.params.probe_interval + self.peer_lag(peer.addr), peer)
+    }
+
+    /// Returns `true` at random, for one in as many calls as `period` has probe intervals.
+    fn has_turn_within(&self, period: Duration, peer: &Profile) -> bool {
+        let turns = period.as_nanos() / self.params.probe_interval.as_nanos().max(1);
         let draw = xxh3_64_with_seed(&self.now.as_nanos().to_le_bytes(), self.id() ^ peer.id);
-        u128::from(draw) % turns == 0
+        u128::from(draw) % turns.max(1) == 0
     }
 
     pub(crate) fn has_late_peers(&self) -> bool {

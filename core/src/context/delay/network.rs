@@ -1,7 +1,7 @@
 //! The cases in which the late acks of some peers count for others, because they may share a link that has no tag.
 //!
 //! Only an outage or a healed partition lets them delay work for a member that answers. Otherwise they hold back
-//! what this node does about members that are silent.
+//! repair, and what this node does about members that are silent.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -9,6 +9,7 @@ use core::time::Duration;
 use super::PEER_MEMORY_PROBES;
 use super::allowance::memory_of;
 use crate::context::Cx;
+use crate::member::Profile;
 
 /// The longest delay that late peers pass on to silent ones. Queues seldom hold more, and a pause of two
 /// members must not delay the failure of a third for long.
@@ -30,6 +31,14 @@ impl Cx {
     #[inline]
     pub(crate) fn queue_delay(&self) -> Duration {
         self.delays.queue.at(self.now)
+    }
+
+    /// Returns `true` if a peer whose checksum differs is to get no offer this time. While a queue holds data back, most
+    /// checksums differ and their repairs would keep it full. So each node offers about one in the time that it is expected to last.
+    pub(crate) fn spares_queue(&self, peer: &Profile) -> bool {
+        let delay = self.queue_delay();
+        let memory = memory_of(delay, self.params.probe_interval);
+        !delay.is_zero() && !self.has_turn_within(memory, peer)
     }
 
     /// Notes a round trip beyond the probe timeout, unless its peer is ailing.

@@ -234,3 +234,20 @@ fn a_node_whose_timer_stays_overdue_is_ailing_and_one_that_has_paused_once_is_no
     assert!(is_ailing_after([300, 600, 900, 1_200, 1_500]));
     assert!(!is_ailing_after([5_000, 5_000, 5_001, 5_002, 5_003]));
 }
+
+#[test]
+fn a_node_offers_fewer_repairs_for_a_few_seconds_after_even_the_latest_ack() {
+    let name = crate::Name::new("other").expect("a valid name");
+    let peer = Profile::new(name, place(0, 2).addr, crate::Versions::CURRENT, &[]);
+    let offers_after = |seconds| {
+        let mut cx = after(&[(place(0, 1), LATE * 10)]);
+        cx.now = cx.now + Duration::from_secs(seconds);
+        let offers = |_: &u32| {
+            cx.now = cx.now + Duration::from_millis(1);
+            !cx.spares_queue(&peer)
+        };
+        (0..600).filter(offers).count()
+    };
+    assert!((70..130).contains(&offers_after(0)));
+    assert_eq!(offers_after(6), 600);
+}
