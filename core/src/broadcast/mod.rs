@@ -236,9 +236,15 @@ impl Broadcast {
         if !is_direct && acked.items.iter().any(|item| item.is_forwarded) {
             cx.on_detoured_child(acked.addr);
         }
-        // A prompt answer to this ping shows that the peer had only paused.
+        // A prompt answer to this ping shows that the peer had only paused. It may have failed meanwhile, and left the ring.
+        let find_failed = || {
+            let mut records = members.table().iter();
+            records.find_map(|(slot, it)| (it.profile.id == acked.peer).then_some(slot))
+        };
         if acked.begins_to_lag
-            && let Some(slot) = self.slot_of(acked.peer, acked.position, members)
+            && let Some(slot) = self
+                .slot_of(acked.peer, acked.position, members)
+                .or_else(find_failed)
             && let Some(record) = members.get(slot)
         {
             let seq = cx.take_seq();

@@ -60,6 +60,29 @@ fn two_members_that_pause_together_hardly_delay_the_detection_of_a_third() {
 }
 
 #[test]
+fn members_that_have_resumed_together_do_not_delay_the_next_detection() {
+    let text = "lasts = '35s'
+        cluster = { nodes = 60, joined = true }
+        expect.detected_within = '15s'
+        work = [{ every = '1s', until = '30s', event.nodes = '0..10' }]
+        fault = [{ at = '5s', for = '9s', block.nodes = '40..52' }, { at = '16s', power_off.nodes = 30 }]";
+    holds(text, 4);
+}
+
+#[test]
+fn overloaded_members_do_not_delay_the_detection_of_several_failures() {
+    let text = "lasts = '25s'
+        cluster = { nodes = 30, joined = true }
+        config.suspicion_mult = 1
+        expect.pairs = true
+        fault = [
+            { at = '4s', power_off.nodes = '20..25' },
+            { at = '5s', slow = { nodes = '0..5', per_input = '180ms' } },
+        ]";
+    holds(text, 6);
+}
+
+#[test]
 fn hasty_members_shorten_no_default_tolerance_in_a_large_cluster() {
     let text = "lasts = '15s'
         cluster = { nodes = 96, joined = true }
@@ -131,6 +154,11 @@ fn shared_link(bytes_per_second: u32, until: u32, deadline: &str) -> String {
 #[test]
 fn events_do_not_fill_a_link_that_every_third_member_shares() {
     holds(&shared_link(180_000, 15, "1s"), 3);
+}
+
+#[test]
+fn repair_does_not_keep_a_shared_link_full() {
+    holds(&shared_link(120_000, 25, "25s"), 3);
 }
 
 #[test]

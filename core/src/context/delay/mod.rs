@@ -73,13 +73,13 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// Returns the place of a link's peer, whose side of a partition is not known.
+    /// Returns the place of a link's peer.
     #[inline]
     pub(crate) fn of_link(peer: &Peer, cx: &Cx) -> Self {
         Self {
             addr: peer.dest.addr,
             region: region_at(peer.position),
-            is_across: cx.expects_lag(),
+            is_across: peer.may_be_across && cx.expects_lag(),
         }
     }
 

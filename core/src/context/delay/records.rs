@@ -43,8 +43,9 @@ pub(super) struct Records {
     sites: Vec<Site>,
     /// The longest delay that a site, or two peers that are not ailing, have at present. It is derived from the fields above.
     shared: Allowance,
-    /// Since when there has been such a delay without a break.
+    /// Since when there has been such a delay without a break, and when a late ack has last confirmed it.
     shared_since: Instant,
+    confirmed_at: Instant,
 }
 
 impl Records {
@@ -75,8 +76,9 @@ impl Records {
         self.shared.at(now)
     }
 
-    pub(super) const fn shared_since(&self) -> Instant {
-        self.shared_since
+    /// Returns the time over which late acks have shown the shared delay.
+    pub(super) fn time_shown(&self) -> Duration {
+        self.confirmed_at.since(self.shared_since)
     }
 
     /// Returns the longest delay that a site or any two peers have, whether or not they are ailing.
@@ -136,6 +138,9 @@ impl Records {
             let memory = probe_interval.max(delay / 2) * PEER_MEMORY_PROBES;
             peer.allowance.raise(delay, memory, now);
             peer.is_ailing = is_ailing;
+            if !is_ailing {
+                self.confirmed_at = now;
+            }
             self.derive_shared(now);
         }
     }
@@ -161,6 +166,7 @@ impl Records {
     ) {
         let queue = &mut self.site_mut(from.region, usual).queue;
         queue.on_late(from.addr, delay, now, probe_interval);
+        self.confirmed_at = now;
         self.derive_shared(now);
     }
 

@@ -212,10 +212,11 @@ fn peers_that_declare_themselves_ailing_stop_delaying_others_in_an_outage() {
 fn a_node_warns_of_a_lag_that_lasts_and_not_of_the_late_acks_that_end_a_pause() {
     let mut cx = after(&[(place(0, 1), LATE), (place(0, 2), LATE)]);
     cx.on_outage();
+    cx.now = cx.now + cx.params.probe_timeout;
     cx.on_round_trip(place(0, 3), PROMPT, Seen::Nothing);
     assert_eq!(cx.take_lag_warning(100), None);
 
-    cx.now = cx.now + cx.params.probe_timeout;
+    cx.on_round_trip(place(0, 1), LATE, Seen::Nothing);
     cx.on_round_trip(place(0, 3), PROMPT, Seen::Nothing);
     assert_eq!(cx.take_lag_warning(100), Some(LATE * 2));
 }

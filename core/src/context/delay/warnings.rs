@@ -11,15 +11,15 @@ use crate::context::Cx;
 
 impl Cx {
     /// Returns the lag of which to warn a cluster of `members`, if any. It does so only on a prompt ack, which shows
-    /// that this node is not the cause. The late acks that end a pause are followed by prompt ones at once, so the lag
-    /// must also have lasted for a probe timeout.
+    /// that this node is not the cause. The late acks that end a pause come all at once, so
+    /// those of a full link must have kept coming for a probe timeout.
     #[inline]
     pub(crate) fn take_lag_warning(&mut self, members: usize) -> Option<Duration> {
         let lag = self.lag_at(self.measured_shared_delay());
         if lag.is_zero() || self.delays.prompt_at != self.now || !self.doubts_network() {
             return None;
         }
-        if self.now.since(self.delays.records.shared_since()) < self.params.probe_timeout {
+        if self.delays.records.time_shown() < self.params.probe_timeout {
             return None;
         }
         // The next warning needs time to cross the full link before the current one ends.
