@@ -165,7 +165,11 @@ impl<'a> RingView<'a> {
     }
 
     fn slot(self, index: usize) -> Option<Slot> {
-        self.table.find((&self.profile(index).name).into())
+        self.slot_of(self.profile(index))
+    }
+
+    pub(super) fn slot_of(self, member: &Profile) -> Option<Slot> {
+        self.table.find((&member.name).into())
     }
 
     fn profile(self, index: usize) -> &'a Profile {

@@ -7,9 +7,8 @@ use core::time::Duration;
 use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::congestion::queueing_limit;
 use super::item::Item;
-use super::link::Link;
+use super::link::{Link, expects_burst};
 use super::links::{Links, NEAR};
 use super::ring::{NEIGHBOURS, RingView, Sector};
 use crate::context::Cx;
@@ -64,11 +63,11 @@ pub(super) fn cover(
                 .map(|index| ring.get(index))
                 .filter(shows_path)
                 .take(untried);
-            let yields_range = shares_position || is_slower(child, successors, links, cx);
+            let yields_range = shares_position || is_slower(child, successors, ring, links, cx);
             if !yields_range {
                 break;
             }
-            links.push(Peer::member(&child.profile, cx), item.clone(), cx);
+            links.push(peer(child, ring, cx), item.clone(), cx);
             members.start += 1;
             child = next;
             untried = untried.saturating_sub(usize::from(!cx.is_ailing(child.profile.addr)));
@@ -78,7 +77,7 @@ pub(super) fn cover(
             span: last.wrapping_sub(child.profile.position),
         };
         let mut copy = item.clone();
-        if forwarding_delay(child, links, cx).is_some() {
+        if forwarding_delay(child, ring, links, cx).is_some() {
             copy.span = rest.span;
             copy.members = members.len() as u32 - 1;
         } else {
@@ -94,10 +93,26 @@ pub(super) fn cover(
                 id: child.profile.id,
                 site: is_entry.then_some(own_site),
             });
-            links.push(Peer::member(&child.profile, cx), copy, cx);
+            links.push(peer(child, ring, cx), copy, cx);
         }
     }
     children
+}
+
+/// Returns the peer for a child. The backlog of a partition delays only the links to its other side.
+fn peer(child: &Record, ring: RingView<'_>, cx: &Cx) -> Peer {
+    Peer {
+        may_be_across: !cx.partition.is_healing(cx) || has_just_returned(child, ring, cx),
+        ..Peer::member(&child.profile, cx)
+    }
+}
+
+/// Returns true if a member has just returned together with others. Its link allows for a backlog, so a bypass would begin
+/// late, and such members may also be sick ones that keep failing.
+fn has_just_returned(member: &Record, ring: RingView<'_>, cx: &Cx) -> bool {
+    let has_returned = |slot| cx.partition.has_returned(slot);
+    (cx.partition.is_healing(cx) || expects_burst(cx))
+        && ring.slot_of(&member.profile).is_some_and(has_returned)
 }
 
 /// Returns true if several of this node's children in a sector lag, and at least half of them. This node is then the one
@@ -120,13 +135,14 @@ pub(super) fn is_far_from(sector: Sector, ring: RingView<'_>, cx: &Cx) -> bool {
 fn is_slower<'a>(
     child: &Record,
     mut successors: impl Iterator<Item = &'a Record>,
+    ring: RingView<'_>,
     links: &Links,
     cx: &Cx,
 ) -> bool {
-    let delay = forwarding_delay(child, links, cx).unwrap_or(Duration::MAX);
+    let delay = forwarding_delay(child, ring, links, cx).unwrap_or(Duration::MAX);
     let beats = |other| other * SLOW_FACTOR + TIMEOUT_MARGIN < delay;
     beats(Duration::ZERO)
-        && successors.any(|other| forwarding_delay(other, links, cx).is_some_and(beats))
+        && successors.any(|other| forwarding_delay(other, ring, links, cx).is_some_and(beats))
 }
 
 fn is_silent(member: &Record, links: &Links) -> bool {
@@ -134,18 +150,21 @@ fn is_silent(member: &Record, links: &Links) -> bool {
 }
 
 /// Returns the delay of the link to a member; `None` if the member should not forward.
-fn forwarding_delay(member: &Record, links: &Links, cx: &Cx) -> Option<Duration> {
+fn forwarding_delay(
+    member: &Record,
+    ring: RingView<'_>,
+    links: &Links,
+    cx: &Cx,
+) -> Option<Duration> {
     if member.state() != State::Alive {
         return None;
     }
-    let late = match cx.is_ailing(member.profile.addr) {
+    let late = match cx.is_ailing(member.profile.addr) || has_just_returned(member, ring, cx) {
         true => cx.params.probe_timeout,
         false => cx.peer_delay(member.profile.addr) / 2,
     };
     match links.get(member.profile.id) {
         Some(link) if link.is_silent() => None,
-        // The timeouts of a detour are longer by this, so a bypass would begin late.
-        Some(link) if link.is_detoured => Some(late.max(link.delay(cx.now) + queueing_limit(cx))),
         Some(link) => Some(late.max(link.delay(cx.now))),
         None => Some(late),
     }

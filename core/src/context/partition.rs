@@ -64,6 +64,11 @@ impl Partition {
         self.episode.has_two_sides() && self.episode.has_returned(slot)
     }
 
+    /// Returns `true` if a member has returned in the latest episode, even if that has not shown two sides.
+    pub(crate) fn has_returned(&self, slot: Slot) -> bool {
+        self.episode.has_returned(slot)
+    }
+
     pub(crate) const fn smaller_side(&self) -> usize {
         self.episode.smaller_side
     }
@@ -76,7 +81,7 @@ impl Partition {
 
     /// Returns `true` while two sides are catching up with each other.
     #[inline]
-    pub(super) fn is_healing(&self, cx: &Cx) -> bool {
+    pub(crate) fn is_healing(&self, cx: &Cx) -> bool {
         cx.now < self.healing_until
     }
 }

@@ -13,6 +13,7 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
+pub(super) use self::timeouts::expects_burst;
 use super::acks::{FILL_DELAY, MAX_DELAYED_ACKS};
 use super::congestion::{Flight, RoundTrip, Window, queueing_limit};
 use super::item::Item;

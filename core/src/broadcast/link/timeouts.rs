@@ -16,6 +16,12 @@ use crate::wire::message::Payload;
 /// Transmissions after which an item is dropped.
 const MAX_ATTEMPTS: u8 = 8;
 
+/// Returns `true` just after a partition. A burst follows that, and early timeouts would multiply it.
+pub(in crate::broadcast) fn expects_burst(cx: &Cx) -> bool {
+    cx.partition
+        .has_reunited(cx.params.probe_interval * LIFETIME_PROBES, cx)
+}
+
 impl Link {
     /// Returns when the oldest packet in flight times out.
     pub(in crate::broadcast) fn timeout_at(&self, cx: &Cx) -> Option<Instant> {
@@ -56,12 +62,7 @@ impl Link {
         if self.is_detoured {
             least = least.max(self.round_trip.measured() + queueing_limit(cx));
         }
-        // A burst follows a partition, and early timeouts would multiply it.
-        if self.round_trip.measured().is_zero()
-            && cx
-                .partition
-                .has_reunited(cx.params.probe_interval * LIFETIME_PROBES, cx)
-        {
+        if self.round_trip.measured().is_zero() && expects_burst(cx) {
             least = least.max(cx.params.probe_timeout);
         }
         least

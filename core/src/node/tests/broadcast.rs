@@ -3,11 +3,8 @@
 use alloc::string::ToString;
 
 use super::*;
-use crate::clock::LamportTime;
 use crate::rng::{Purpose, Rng};
-use crate::wire::message::{
-    ChainedEvent, Hop, HopItem, Payload, RepairMessage, RepairStep, Sender, Topic, UserEvent,
-};
+use crate::wire::message::{Hop, HopItem, Payload, RepairMessage, RepairStep, Topic};
 use crate::wire::native::append_item;
 use crate::{CommandError, QueryParams, Wires};
 
@@ -18,7 +15,7 @@ impl Cluster {
         numbers.for_each(|n| self.send(from, &n.to_string()));
     }
 
-    fn has_numbered(&self, at: usize, count: usize) -> bool {
+    pub(super) fn has_numbered(&self, at: usize, count: usize) -> bool {
         self.event_names(at)
             .into_iter()
             .eq((0..count).map(|n| n.to_string()))
@@ -129,65 +126,6 @@ fn an_unresponsive_member_slows_no_sender_and_catches_up_without_streams() {
     cluster.deaf.clear();
     cluster.run(3 * SECOND);
     assert!((0..3).all(|at| cluster.has_numbered(at, 5000)));
-}
-
-#[test]
-fn a_peer_that_offers_a_repair_and_does_not_answer_delays_no_request_for_a_gap() {
-    let mut cluster = Cluster::joined(2, Config::lan());
-    let sender = Sender {
-        name: None,
-        sent: None,
-    };
-    for (n, first) in [(0, 1), (1, 2)] {
-        cluster.nodes[n].handle_tick(cluster.now);
-        for time in first..=2_u64 {
-            let name = (time - 1).to_string();
-            let chained = ChainedEvent {
-                origin: 7,
-                previous: LamportTime::new(time - 1),
-                event: UserEvent {
-                    ltime: LamportTime::new(time),
-                    name: &name,
-                    payload: &[],
-                    coalesce: false,
-                },
-            };
-            cluster.nodes[n].spreader().on_tree_event(&chained, sender);
-        }
-    }
-    let Node { repair, cx, .. } = &mut cluster.nodes[1];
-    repair.begin(Topic::Events, addr(9), 1, false, cx);
-    cluster.run(SECOND / 4);
-    assert!(cluster.has_numbered(1, 2));
-}
-
-#[test]
-fn many_gaps_in_the_events_of_one_sender_are_repaired_together() {
-    let mut cluster = Cluster::joined(2, Config::lan());
-    let sender = Sender {
-        name: None,
-        sent: None,
-    };
-    // Six of these events just fill the first delta, which is therefore not truncated.
-    for (n, every) in [(0, 1), (1, 7)] {
-        cluster.nodes[n].handle_tick(cluster.now);
-        for time in (every..=140_u64).step_by(every as usize) {
-            let name = (time - 1).to_string();
-            let chained = ChainedEvent {
-                origin: 7,
-                previous: LamportTime::new(time - 1),
-                event: UserEvent {
-                    ltime: LamportTime::new(time),
-                    name: &name,
-                    payload: &[0; 350],
-                    coalesce: false,
-                },
-            };
-            cluster.nodes[n].spreader().on_tree_event(&chained, sender);
-        }
-    }
-    cluster.run(SECOND);
-    assert!(cluster.has_numbered(1, 140));
 }
 
 #[test]

@@ -1,0 +1,54 @@
+//! Members that would forward slowly get no range of the tree.
+
+use super::*;
+use crate::context::delay::{Place, Seen};
+
+/// With this many members, node 1 forwards the events of node 0 to several others.
+const SIZE: usize = 22;
+
+/// Less than any timeout of a link.
+const AT_ONCE: Duration = Duration::from_millis(10);
+
+impl Cluster {
+    /// Gives node `at` an ack from node `of`.
+    fn give_ack(&mut self, at: usize, of: usize, round_trip: Duration) {
+        self.nodes[at].handle_tick(self.now);
+        let Node { members, cx, .. } = &mut self.nodes[at];
+        let slot = members.table().find((&name(of)).into()).expect("a member");
+        let record = members.get(slot).expect("a member");
+        let place = Place::of_member(slot, &record.profile, cx);
+        cx.on_round_trip(place, round_trip, Seen::Nothing);
+    }
+}
+
+#[test]
+fn a_forwarder_hands_its_range_back_if_most_of_its_children_lag_and_not_if_one_does() {
+    for (lagging, hands_back) in [(2..3, false), (2..7, true)] {
+        let mut cluster = Cluster::joined(SIZE, Config::lan());
+        for child in lagging {
+            cluster.give_ack(1, child, 2 * SECOND);
+            cluster.give_ack(1, 0, Duration::ZERO);
+        }
+        let before = cluster.nodes[0].counters().relays_bypassed;
+        cluster.send(0, "0");
+        cluster.run(AT_ONCE);
+        let bypassed = cluster.nodes[0].counters().relays_bypassed - before;
+        assert_eq!(bypassed, u64::from(hands_back));
+        assert!((0..SIZE).all(|at| cluster.has_numbered(at, 1)));
+    }
+}
+
+#[test]
+fn members_that_have_just_returned_together_forward_for_no_others() {
+    let mut cluster = Cluster::joined(SIZE, Config::lan());
+    cluster.nodes[0].handle_tick(cluster.now);
+    let Node { members, cx, .. } = &mut cluster.nodes[0];
+    for returned in [1, SIZE - 1] {
+        let slot = members.table().find((&name(returned)).into());
+        cx.on_return(slot.expect("a member"), SIZE);
+    }
+    cluster.down.insert(1);
+    cluster.send(0, "0");
+    cluster.run(AT_ONCE);
+    assert!((2..SIZE).all(|at| cluster.has_numbered(at, 1)));
+}
