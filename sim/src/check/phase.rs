@@ -137,6 +137,11 @@ impl World {
         }
     }
 
+    /// Returns `true` if any two nodes of a cluster can read each other's packets.
+    pub(crate) fn has_compatible_keyrings(&self) -> bool {
+        self.all_keyrings(are_compatible)
+    }
+
     /// Returns `true` if a relation holds between the keyrings of any two nodes of a cluster.
     fn all_keyrings(&self, holds: impl Fn(&Keyring, &Keyring) -> bool) -> bool {
         let mut rings = Vec::new();

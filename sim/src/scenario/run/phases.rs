@@ -80,13 +80,14 @@ impl Model {
         }
 
         // Convergence, without help. The deadline counts from when a node last lost the vote on its name
-        // or, in an audit, was saturated.
+        // or, in an audit, was saturated. Members without a common key keep each other saturated until the heal step.
         let calm = run.passed();
         let bound = self.expect.converged_within.map(|it| it.0);
         let allowed = bound.unwrap_or(total.saturating_sub(calm));
         for _ in 0..MAX_DEADLINES {
             let ends = run.world.hosts.iter().map(|it| it.ended);
-            let saturated = self.expect.audit.then_some(run.world.hosts.saturated);
+            let may_recover = self.expect.audit && run.world.has_compatible_keyrings();
+            let saturated = may_recover.then_some(run.world.hosts.saturated);
             let troubled = run.since_start(ends.chain(saturated).max().unwrap_or_default());
             let deadline = troubled.max(calm) + allowed;
             let before = run.passed();
