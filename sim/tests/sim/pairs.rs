@@ -39,7 +39,8 @@ fn late_work_a_late_detection_and_an_early_verdict_fail_during_a_fault_elsewhere
         ),
         (
             "",
-            "hosts.per_input = '3s'\nconfig.lifeguard_suspicion = false",
+            "hosts.per_input = '3s'
+            config = { lifeguard_suspicion = false, lifeguard_probe = false, lifeguard_buddy = false }",
             "its own settings tolerate",
         ),
     ] {

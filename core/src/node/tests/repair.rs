@@ -29,6 +29,17 @@ impl Cluster {
         self.nodes[n].handle_tick(self.now);
         self.nodes[n].spreader().on_tree_event(&chained, sender);
     }
+
+    /// Gives an event to all nodes but one, and keeps that apart until repair no longer leaves the event to the tree.
+    fn leave_behind(&mut self, behind: usize) {
+        let size = self.nodes.len();
+        for n in (0..size).filter(|n| *n != behind) {
+            self.give_event(n, 1, &[]);
+        }
+        self.sever(behind..behind + 1, 0..size);
+        self.run(Config::lan().gossip_interval);
+        self.mend();
+    }
 }
 
 #[test]
@@ -60,7 +71,7 @@ fn many_gaps_in_the_events_of_one_sender_are_repaired_together() {
 fn a_helper_compares_checksums_in_place_of_a_silent_member() {
     for asks_helper in [false, true] {
         let mut cluster = Cluster::joined(2, Config::lan());
-        cluster.give_event(0, 1, &[]);
+        cluster.leave_behind(1);
         cluster.nodes[1].handle_tick(cluster.now);
         let Node { members, cx, .. } = &mut cluster.nodes[1];
         let helper = members.named((&name(0)).into()).expect("a member");
@@ -83,9 +94,7 @@ fn a_queue_towards_other_members_delays_no_repair_between_prompt_ones() {
     let size = 6;
     for behind in 0..size {
         let mut cluster = Cluster::joined(size, Config::lan());
-        for n in (0..size).filter(|n| *n != behind) {
-            cluster.give_event(n, 1, &[]);
-        }
+        cluster.leave_behind(behind);
         for node in &mut cluster.nodes {
             node.cx.on_queue(addr(9), SECOND);
         }
