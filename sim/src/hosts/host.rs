@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serf_core::keyring::Keyring;
 use serf_core::sorted::SortedMap;
@@ -19,10 +18,9 @@ use super::rejoin::Rejoin;
 use super::seeds::SeedList;
 use super::sockets::Held;
 use super::tenant::Tenant;
-use crate::engine::Engine;
 use crate::engine::event::{Occurrence, Op};
-use crate::network::packet::{DEFAULT_RECEIVE_BUFFER, buffer_size};
-use crate::network::stream::{ConnectionId, Segment, Side, Streams};
+use crate::network::packet::DEFAULT_RECEIVE_BUFFER;
+use crate::network::stream::{ConnectionId, Side};
 
 /// The state of a node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,7 +69,7 @@ pub(crate) struct Host {
     pub(crate) watched: bool,
     /// Whether a fault has made its processor slow.
     pub(crate) slowed: bool,
-    inputs_since_tick: usize,
+    pub(super) inputs_since_tick: usize,
     /// The nanoseconds that each input takes, unless inputs take no time.
     pub(crate) cpu: Option<u64>,
     /// The journal since the last start, if the node is recording.
@@ -86,7 +84,7 @@ pub(crate) struct Host {
     /// The source address of its datagrams, if it is behind a NAT.
     pub(crate) translated: Option<SocketAddr>,
     pub(crate) params: Params,
-    processing: Processing,
+    pub(super) processing: Processing,
     /// Identifies the cluster that the node is meant to be in.
     pub(crate) apart: u32,
     /// The keyring for the next start.
@@ -245,6 +243,7 @@ impl Host {
                 .hold(now, Instant::FAR_FUTURE, self.params.probe_interval);
         } else {
             self.holds.release(now);
+            self.hold_backlog(now);
         }
     }
 
@@ -334,63 +333,6 @@ impl Host {
             State::Running => self.blocked || self.cpu.is_some() && !queued,
             State::Down | State::Left => false,
         }
-    }
-
-    /// Lets an idle processor start on the next input of the backlog. `index` is the index of this host.
-    pub(crate) fn start_work(&mut self, index: usize, engine: &mut Engine, streams: &Streams) {
-        let (Some(per_input), Some(input)) = (self.cpu, self.backlog.front()) else {
-            return;
-        };
-        if !self.is_reading() || self.working {
-            return;
-        }
-        let bytes = match input {
-            Occurrence::Datagram { payload, .. } => payload.len(),
-            Occurrence::Segment { connection, to } => match streams.head(*connection, *to) {
-                Some(Segment::Data(data)) => data.len(),
-                _ => 0,
-            },
-            _ => 0,
-        };
-        let reading = self.processing.per_kilobyte.saturating_mul(bytes as u64) / 1_000;
-        if self.slowed {
-            let added = per_input.saturating_sub(self.processing.per_input);
-            let wait = Duration::from_nanos(added.saturating_mul(self.backlog.len() as u64));
-            self.holds.hold(
-                engine.now(),
-                engine.now() + wait,
-                self.params.probe_interval,
-            );
-        }
-        self.working = true;
-        let node = index as u32;
-        engine.push_after(per_input + reading, Occurrence::Work { node });
-    }
-
-    /// Takes the next input for a slow processor.
-    pub(crate) fn pop_backlog(&mut self) -> Option<Occurrence> {
-        let input = self.backlog.pop_front()?;
-        if let Occurrence::Datagram { payload, .. } = &input {
-            self.buffered -= buffer_size(payload.len());
-        }
-        self.inputs_since_tick += 1;
-        Some(input)
-    }
-
-    pub(crate) fn take_backlog(&mut self) -> VecDeque<Occurrence> {
-        self.buffered = 0;
-        std::mem::take(&mut self.backlog)
-    }
-
-    /// Returns `true` once if a slow processor has read enough inputs to run its overdue timers.
-    pub(crate) fn take_due_tick(&mut self) -> bool {
-        let has_read = self.backlog.is_empty() || self.inputs_since_tick >= Self::INPUTS_PER_WAKE;
-        if !self.tick_due || !has_read {
-            return false;
-        }
-        self.tick_due = false;
-        self.inputs_since_tick = 0;
-        self.state == State::Running
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! - `host`, `process`: the state of one machine; starting and stopping its node
 //! - `alarm`, `clock`, `disk`, `usage`: its timer, clock, snapshot and traffic counters
-//! - `holds`: how long faults have kept its inputs waiting
+//! - `backlog`, `holds`: the inputs that wait for its processor; how long faults have kept them waiting
 //! - `sockets`, `forge`: its datagrams and streams; forged datagrams in its name
 //! - `tenant`: the application beside its node
 //! - `directory`: which host has which address and name
@@ -10,6 +10,7 @@
 //! - `seeds`, `rejoin`: its configured seeds; the joins that an operator makes without them
 
 mod alarm;
+mod backlog;
 pub(crate) mod clock;
 mod clusters;
 mod directory;

@@ -115,3 +115,21 @@ fn a_key_that_arrives_before_the_deadline_still_excuses_the_work() {
     let excused = report.tally("work between pairs: there was no common key");
     assert_eq!(excused, Some(1), "{report}");
 }
+
+#[test]
+fn a_backlog_is_one_silence_although_the_speed_of_its_processor_changes() {
+    let text = "lasts = '12s'
+        cluster = { nodes = 8, joined = true }
+        config = { lifeguard_suspicion = false, lifeguard_probe = false, lifeguard_buddy = false }
+        work = [{ every = '10ms', until = '12s', event.nodes = '1..' }]
+        fault = [
+            { at = '2s', slow = { nodes = 0, per_input = '150ms' } },
+            { at = '5s', slow = { nodes = 0, per_input = '160ms' } },
+            { at = '8s', slow = { nodes = 0, per_input = '170ms' } },
+        ]
+        expect.pairs = true";
+    let report = Trial::parse(text).unwrap().run(0);
+    assert!(report.held(), "{report}");
+    let excused = report.tally("verdicts between pairs: a node was unresponsive");
+    assert!(excused > Some(0), "{report}");
+}

@@ -71,7 +71,7 @@ pub enum Message<'a> {
     Hop(Hop<'a>),
     /// Acknowledges a hop. Native wire format only.
     HopAck(HopAck),
-    /// Precedes a ping or an ack, and supersedes both digests. Native wire format only.
+    /// Precedes a ping, an indirect ping or an ack, and supersedes both digests. Native wire format only.
     Checksums(Checksums),
     /// The low 16 bits of the XXH3 hash of the receiver's name. Any other node ignores the rest of the
     /// packet. Native wire format only.
