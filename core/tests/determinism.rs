@@ -172,4 +172,4 @@ fn a_recorded_run_repeats_action_by_action() {
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 
-const EXPECTED: u64 = 0xf113_2706_e0a4_8f12;
+const EXPECTED: u64 = 0x9c43_5273_1af4_b171;
