@@ -16,9 +16,6 @@ const FOLLOWED_NODES: usize = 16;
 /// With more suspects than this, a node does not wait for `refusal_timeout` to verify one.
 const FEW_SUSPECTS: usize = 32;
 
-/// The largest cluster that does without batches.
-const SMALL_CLUSTER: usize = 32;
-
 /// The verification pings that a node may send within one round, which outlasts `probe_timeout`.
 const MAX_PINGS: u64 = 32;
 
@@ -66,11 +63,9 @@ impl Suspicions {
         let has_had_batch = |node: &Node| node.counters().batches > 0;
         let has_batches = world.node(node).is_some_and(has_had_batch);
         // In a large cluster, the timer runs from the first failed probe, which only its prober sees. A root gets
-        // the prober's verdict in a report, and so may never have received a batch. Nor may a node that is cut off.
-        let is_large = |node: &Node| node.member_count() > SMALL_CLUSTER;
+        // the prober's verdict in a report, and so may never have received a batch.
         let is_timed_elsewhere = has_batches
-            || (world.node(node).is_some_and(is_large)
-                || matches!(event.cause, Cause::Declared { .. }))
+            || matches!(event.cause, Cause::Declared { .. })
                 && world.nodes().any(|it| has_had_batch(it.1));
         let (shortest, excuse) = match &event.cause {
             _ if is_timed_elsewhere => (Duration::ZERO, Some(Excuse::Batches)),
