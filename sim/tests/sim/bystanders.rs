@@ -158,10 +158,14 @@ fn events_do_not_fill_a_link_that_every_third_member_shares() {
 
 #[test]
 fn repair_does_not_keep_a_shared_link_full() {
-    holds(&shared_link(120_000, 25, "25s"), 3);
+    holds(&shared_link(120_000, 25, "15s"), 3);
 }
 
 #[test]
 fn the_storm_on_a_full_shared_link_ends_although_its_members_keep_refuting() {
-    holds(&shared_link(100_000, 120, "100s"), 2);
+    for report in runs(&shared_link(100_000, 75, "80s"), 2) {
+        assert!(report.held(), "{report}");
+        let prompt = report.delivered_after.iter().filter(|time| **time < 1.0);
+        assert!(prompt.count() > 15, "{report}");
+    }
 }
