@@ -28,6 +28,8 @@ pub(crate) struct Item {
     /// The topic, if this is a repair delta or a fragment of one.
     pub(super) delta: Option<Topic>,
     pub(super) class: Option<Class>,
+    /// Whether it answers a query, as all other members may be doing.
+    pub(super) is_response: bool,
     pub(super) created: Instant,
     pub(super) attempts: u8,
     /// The last two packets that have carried it, once it has been sent.
@@ -51,6 +53,7 @@ impl Item {
             command: None,
             delta: None,
             class: None,
+            is_response: false,
             created,
             attempts: 0,
             packets: [0; 2],

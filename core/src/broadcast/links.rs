@@ -135,7 +135,7 @@ impl Links {
 
     pub(super) fn on_detour(&mut self, peer: PeerId) {
         if let Some(link) = self.by_peer.get_mut(&peer) {
-            link.is_detoured = true;
+            link.is_in_crowd = true;
         }
     }
 
@@ -170,7 +170,6 @@ impl Links {
         let transmission = ready.then(|| {
             let seq = cx.take_seq();
             self.unacked.insert(seq, (peer, cx.now));
-            link.is_detoured = false;
             let legacy = link.peer.legacy.clone();
             let items = link.transmit(seq, room, cx);
             let content = match legacy {
@@ -224,9 +223,9 @@ impl Links {
         } else {
             Seen::Nothing
         };
-        // On a detour, the relay may be the slow one.
+        // The wait in a crowd says nothing about the path or the health of either end.
         let mut begins_to_lag = false;
-        if !link.is_detoured {
+        if !link.is_in_crowd {
             let (from, round_trip) = (Place::of_link(&link.peer, cx), cx.now.since(sent));
             if seen == Seen::Timeout && excess >= TIMEOUT_MARGIN {
                 cx.on_queue(link.peer.dest.addr, round_trip);

@@ -139,6 +139,7 @@ impl Broadcast {
             let mut item = item(&piece, cx);
             item.delta = delta;
             item.class = class;
+            item.is_response = matches!(payload, Payload::Response(_));
             self.links.push(to.clone(), item, cx);
         }
     }

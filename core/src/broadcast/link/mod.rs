@@ -73,8 +73,8 @@ pub(super) struct Link {
     queued_bytes: usize,
     in_flight: VecDeque<InFlight>,
     pub(super) round_trip: RoundTrip,
-    /// Whether its last packet has taken a detour.
-    pub(super) is_detoured: bool,
+    /// Whether its last packet shares a queue with those of many members: at a relay, or at a node that collects responses.
+    pub(super) is_in_crowd: bool,
     window: Window,
     last_sent: Instant,
     /// Whether the last packet with items was a large one. Small ones neither fill a queue nor wait for it.
@@ -102,7 +102,7 @@ impl Link {
             queued_bytes: 0,
             in_flight: VecDeque::new(),
             round_trip: RoundTrip::guess(usual),
-            is_detoured: false,
+            is_in_crowd: false,
             window: Window::default(),
             last_sent: Instant::ZERO,
             is_loading: false,
@@ -186,6 +186,9 @@ impl Link {
         if size > 0 {
             self.is_loading = size > SMALL_PACKET;
         }
+        // A poll follows its lost packet into the same queue.
+        let next = items.first().or(self.queue.front());
+        self.is_in_crowd = next.is_some_and(|item| item.is_response);
         self.last_sent = cx.now;
         self.unanswered_since.get_or_insert(cx.now);
         let sent = cx.now;

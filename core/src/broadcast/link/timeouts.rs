@@ -58,8 +58,8 @@ impl Link {
         if self.is_silent() {
             least = least.max(cx.queue_delay());
         }
-        // Many links share the queue of a relay.
-        if self.is_detoured {
+        // Early copies from a whole crowd would overflow its queue.
+        if self.is_in_crowd {
             least = least.max(self.round_trip.measured() + queueing_limit(cx));
         }
         if self.round_trip.measured().is_zero() && expects_burst(cx) {
