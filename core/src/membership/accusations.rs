@@ -7,8 +7,8 @@ use super::suspicion::Suspicion;
 use super::suspicion::accuser::Accuser;
 use super::table::record::{Record, State};
 use super::{Change, Members, Transition};
-use crate::context::Cx;
 use crate::context::outbox::Output;
+use crate::context::{Cx, Phase};
 use crate::event::Cause;
 use crate::member::{Name, Slot};
 use crate::wire::message::{Accusation, RawName};
@@ -291,11 +291,12 @@ impl Members {
 
     /// Handles an accusation of this node.
     fn on_accused(&mut self, accusation: &Accusation<'_>, claimed: State, cx: &mut Cx) -> Change {
-        if !cx.is_running() {
-            return Change::None;
-        }
         let accuser = Name::try_from(accusation.from).ok();
-        self.refute(claimed, accusation.incarnation, accuser, cx)
+        match cx.phase {
+            Phase::Running => self.refute(claimed, accusation.incarnation, accuser, cx),
+            Phase::Leaving => self.outbid_earlier_run(accusation.incarnation, cx),
+            Phase::Stopped => Change::None,
+        }
     }
 
     pub(crate) fn report_suspect(&self, slot: Slot, by: Accuser, cx: &mut Cx) {

@@ -1,6 +1,7 @@
 //! A leave completes its replies first, and is complete only if a member has heard of it.
 
 use super::*;
+use crate::wire::message::Accusation;
 
 impl Cluster {
     /// Makes a node leave, and returns whether the leave was complete.
@@ -56,6 +57,24 @@ fn a_departure_outbids_an_announcement_of_an_earlier_run() {
             assert_eq!((member.status(), member.incarnation()), (Status::Left, 10));
         }
     }
+}
+
+#[test]
+fn a_departure_outbids_a_suspicion_of_an_earlier_run() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    let suspicion = packet(&Message::Suspect(Accusation {
+        incarnation: 9,
+        name: (&name(0)).into(),
+        from: (&name(2)).into(),
+    }));
+    cluster.nodes[0].leave(cluster.now).unwrap();
+    for node in &mut cluster.nodes {
+        node.handle_datagram(addr(2), &suspicion, cluster.now);
+    }
+    cluster.run(3 * SECOND);
+    assert_eq!(cluster.completions(), [(0, true)]);
+    let member = cluster.nodes[1].member("node-0").unwrap();
+    assert_eq!((member.status(), member.incarnation()), (Status::Left, 10));
 }
 
 #[test]
