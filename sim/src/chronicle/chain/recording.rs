@@ -260,7 +260,11 @@ impl Recording {
                 }
                 What::Event(Event::User(event))
                     if event.ltime == ltime
-                        && self.relevance.name.as_deref() == Some(&*event.name) =>
+                        && self.relevance.name.as_deref() == Some(&*event.name)
+                        && event
+                            .from
+                            .as_ref()
+                            .is_none_or(|it| it == seen.world.name(sender)) =>
                 {
                     self.on_delivery(seen);
                     self.ended = (seen.node == node).then_some(now);
