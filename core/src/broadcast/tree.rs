@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 use core::mem;
+use core::ops::Range;
 use core::time::Duration;
 
 use serf_derive::Saved;
@@ -47,31 +48,12 @@ pub(super) fn cover(
 ) -> Vec<Child> {
     let mut children = Vec::new();
     for (mut members, last) in ring.split(sector) {
-        let mut child = ring.get(members.start);
-        let mut untried = NEIGHBOURS;
-        while members.len() > 1 {
-            let next = ring.get(members.start + 1);
-            // A sector cannot separate two members at one position, so this node sends to both.
-            let shares_position = next.profile.position == child.profile.position;
-            // If the first member's neighbours are slow too, so is the path to all of them.
-            // An ailing member says nothing about that path, and neither does a silent one beside a child that answers.
-            let shows_path = |member: &&Record| {
-                !cx.is_ailing(member.profile.addr)
-                    && (is_silent(child, links) || !is_silent(member, links))
-            };
-            let successors = (members.start + 1..members.end)
-                .map(|index| ring.get(index))
-                .filter(shows_path)
-                .take(untried);
-            let yields_range = shares_position || is_slower(child, successors, ring, links, cx);
-            if !yields_range {
-                break;
-            }
-            links.push(peer(child, ring, cx), item.clone(), cx);
-            members.start += 1;
-            child = next;
-            untried = untried.saturating_sub(usize::from(!cx.is_ailing(child.profile.addr)));
+        let first = choose_forwarder(members.clone(), ring, links, cx);
+        for index in members.start..first {
+            links.push(peer(ring.get(index), ring, cx), item.clone(), cx);
         }
+        members.start = first;
+        let child = ring.get(first);
         let rest = Sector {
             after: child.profile.position,
             span: last.wrapping_sub(child.profile.position),
@@ -97,6 +79,29 @@ pub(super) fn cover(
         }
     }
     children
+}
+
+/// Returns the first of some members that is to forward to the rest. Those before it become leaves.
+fn choose_forwarder(members: Range<usize>, ring: RingView<'_>, links: &Links, cx: &Cx) -> usize {
+    let answers = |member: &Record| forwarding_delay(member, ring, links, cx).is_some();
+    let mut untried = NEIGHBOURS;
+    for index in members.start..members.end - 1 {
+        let (child, next) = (ring.get(index), ring.get(index + 1));
+        // If the first member's neighbours are slow too, so is the path to all of them. One that is ailing says
+        // nothing about that path, and neither does one that is silent or suspected beside a child that answers.
+        let shows_path = |member: &&Record| {
+            !cx.is_ailing(member.profile.addr) && (answers(member) || !answers(child))
+        };
+        let successors = (index + 1..members.end).map(|index| ring.get(index));
+        let successors = successors.filter(shows_path).take(untried);
+        // A sector cannot separate two members at one position, so this node sends to both.
+        let shares_position = next.profile.position == child.profile.position;
+        if !shares_position && !is_slower(child, successors, ring, links, cx) {
+            return index;
+        }
+        untried = untried.saturating_sub(usize::from(shows_path(&next)));
+    }
+    members.end - 1
 }
 
 /// Returns the peer for a child. The backlog of a partition delays only the links to its other side.

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::context::delay::{Place, Seen};
+use crate::wire::message::Accusation;
 
 /// With this many members, node 1 forwards the events of node 0 to several others.
 const SIZE: usize = 22;
@@ -51,4 +52,26 @@ fn members_that_have_just_returned_together_forward_for_no_others() {
     cluster.send(0, "0");
     cluster.run(AT_ONCE);
     assert!((2..SIZE).all(|at| cluster.has_numbered(at, 1)));
+}
+
+#[test]
+fn a_suspect_between_two_late_members_does_not_leave_them_the_range() {
+    let mut cluster = Cluster::joined(SIZE, Config::lan());
+    for late in [1, 3] {
+        cluster.give_ack(0, late, 2 * SECOND);
+        cluster.give_ack(0, SIZE - 1, Duration::ZERO);
+    }
+    let Node { members, cx, .. } = &mut cluster.nodes[0];
+    let (suspect, accuser) = (name(2), name(1));
+    let known = members.named((&suspect).into()).expect("a member");
+    let accusation = Accusation {
+        incarnation: known.incarnation,
+        name: (&suspect).into(),
+        from: (&accuser).into(),
+    };
+    let _ = members.on_suspect(&accusation, cx);
+    cluster.down.extend([1, 3]);
+    cluster.send(0, "0");
+    cluster.run(AT_ONCE);
+    assert!((4..SIZE).all(|at| cluster.has_numbered(at, 1)));
 }
