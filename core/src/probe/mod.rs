@@ -59,7 +59,7 @@ use crate::rng::{Purpose, Rng};
 use crate::sorted::SortedMap;
 use crate::time::Instant;
 
-/// Refused connections count only if at least this many helpers were asked, and all were refused.
+/// The helpers that must be refused too. A further one may be sick, and is not waited for.
 const MIN_REFUSALS: usize = 2;
 
 /// The failure detector.
@@ -278,7 +278,7 @@ impl Detector {
         if probe.nacks == 0 && members.lag(probe.slot, cx).is_zero() {
             self.begin_census(members, cx);
         }
-        let refused = probe.refused.len() >= MIN_REFUSALS.max(probe.witnesses.into());
+        let refused = probe.refused.len() >= MIN_REFUSALS;
         cx.counters.refused_probes += u64::from(refused);
         // A refused connection or a claim from another address shows that this is no pause. The cluster
         // also has to see all members behind a firewall, or one of them would look like an isolated crash.

@@ -14,7 +14,6 @@ use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::accusations::Silent;
-use crate::membership::scaling::{Scale, suspicion_timeouts};
 use crate::time::Instant;
 
 /// The pings that are spread over the wait.
@@ -34,13 +33,6 @@ pub(super) struct Overdue {
     pings: u32,
     acks: u32,
     next: Instant,
-}
-
-/// Returns how long a member may stay overdue. With the probe itself, that covers a pause of three probe
-/// intervals. Most of the suspicion's minimum timeout is left for a refutation.
-fn wait(members: &Members, cx: &Cx) -> Duration {
-    let (shortest, _) = suspicion_timeouts(&cx.params, Scale::of(members.table().live()));
-    (cx.params.probe_interval * 9 / 4).min(shortest / 3)
 }
 
 impl Detector {
@@ -88,14 +80,15 @@ impl Detector {
                     seq: Some(overdue.seq),
                     refused: false,
                     overdue_for: match overdue.acks {
-                        0 => wait(members, cx),
+                        0 => members.overdue_time(cx),
                         _ => Duration::ZERO,
                     },
                 });
             }
             cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));
             overdue.pings += 1;
-            overdue.next = cx.now + (wait(members, cx) + members.lag(overdue.slot, cx) * 2) / PINGS;
+            let wait = members.overdue_time(cx) + members.lag(overdue.slot, cx) * 2;
+            overdue.next = cx.now + wait / PINGS;
             self.overdue.push(overdue);
         }
         self.watch_overdue(cx);

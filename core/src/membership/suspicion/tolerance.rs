@@ -24,14 +24,17 @@ impl Members {
         suspicion_timeouts(&cx.params, Scale::of(self.table.live())).0
     }
 
-    /// Returns the age of a suspicion from which the verdict of a peer with this node's settings may end it.
+    /// Returns how long a prober keeps pinging a member before it announces a suspicion. With the probe itself, that
+    /// covers a pause of three probe intervals. Most of the minimum timeout is left for a refutation.
+    pub(crate) fn overdue_time(&self, cx: &Cx) -> Duration {
+        (cx.params.probe_interval * 9 / 4).min(self.shortest_suspicion(cx) / 3)
+    }
+
+    /// Returns the age of a suspicion from which a verdict may end it. With the probe and the wait that precede
+    /// a suspicion, its member has then been silent for this node's own minimum timeout.
     pub(super) fn regular_age(&self, cx: &Cx) -> Duration {
-        let shortest = self.shortest_suspicion(cx);
-        if cx.params.suspicion_max_mult > 0 {
-            // The timeout depends on the size of the cluster, on which nodes need not agree.
-            return shortest / 2;
-        }
-        shortest - (cx.params.probe_interval * LEAD_PROBES).min(shortest / 2)
+        let lead = cx.params.probe_interval + self.overdue_time(cx);
+        self.shortest_suspicion(cx).saturating_sub(lead)
     }
 
     /// Returns `true` if a suspect refuses connections, and has had the time to restart.

@@ -77,3 +77,14 @@ fn a_process_that_restarts_at_the_last_moment_is_pinged_before_it_has_joined() {
     let failed = |n: &usize| cluster.kinds(*n, 4).contains(&MemberEventKind::Failed);
     assert_eq!((0..4).find(failed), None);
 }
+
+#[test]
+fn one_helper_that_does_not_answer_hides_no_crash() {
+    let mut cluster = Cluster::joined(5, Config::lan());
+    cluster.sever(0..4, 4..5);
+    cluster.filtered = [(3, 4)].into();
+    cluster.refusing = (0..3).map(|n| (n, 4)).collect();
+    cluster.run(FOUND);
+    let refused = |it: &Node| it.counters().refused_probes > 0;
+    assert!(cluster.nodes[..3].iter().any(refused));
+}
