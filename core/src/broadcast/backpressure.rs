@@ -20,23 +20,29 @@ pub(crate) const fn fits_queue(bytes: usize) -> bool {
     bytes <= MAX_QUEUED_BYTES / 2
 }
 
+/// Returns whether senders should wait for a link; `None` if its peer has stopped answering.
+fn is_backlogged(link: &Link, cx: &Cx) -> Option<bool> {
+    // On a thin link, fewer bytes than the limit would expire in the queue.
+    let is_late = || link.queue_age(cx.now) > cx.params.probe_interval;
+    Some(link.backlog(cx)? > CONGESTED_BYTES || is_late())
+}
+
 impl Broadcast {
     /// Returns true if senders should wait.
     pub(crate) fn is_congested(&self, members: &Members, cx: &Cx) -> bool {
-        // On a thin link, fewer bytes than that would expire in the queue.
-        let is_backlogged = |link: &Link| {
-            let is_late = || link.queue_age(cx.now) > cx.params.probe_interval;
-            Some(link.backlog(cx)? > CONGESTED_BYTES || is_late())
-        };
-        // A forwarder that is slow by itself has already been passed over, so this is the link to its site.
-        let is_slow_site = |child: &Child| {
-            let is_remote = |site| site != tree::site(members.own(cx).profile.position);
-            child.site.is_some_and(is_remote)
-                && self.links.get(child.id).and_then(is_backlogged) == Some(true)
-        };
-        self.most_children(is_backlogged)
-            || self.children.iter().any(is_slow_site)
+        self.most_children(|link| is_backlogged(link, cx))
+            || self.has_slow_site(members, cx)
             || self.is_saturated(cx.params.probe_interval, cx)
+    }
+
+    /// Returns true if the link to another site is backlogged. A forwarder that is slow by itself has already been
+    /// passed over.
+    pub(crate) fn has_slow_site(&self, members: &Members, cx: &Cx) -> bool {
+        let own = tree::site(members.own(cx).profile.position);
+        let is_remote = |child: &&Child| child.site.is_some_and(|site| site != own);
+        let children = self.children.iter().filter(is_remote);
+        let mut links = children.filter_map(|child| self.links.get(child.id));
+        links.any(|link| is_backlogged(link, cx) == Some(true))
     }
 
     /// Refuses a new broadcast if the queues are half full, or if senders have ignored a full uplink for a probe

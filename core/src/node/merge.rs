@@ -172,6 +172,8 @@ impl Node {
         if let Some(fetched) = self.repair_handler().on_message(message) {
             self.apply_delta(fetched.topic, fetched.delta);
             self.repair_handler().on_applied(&fetched);
+            // The answer may have shown that a gap cannot be closed.
+            self.spreader().deliver_events();
         }
     }
 

@@ -11,6 +11,7 @@ use crate::event::{MessageIntake, Request};
 use crate::journal::Input;
 use crate::queries::responder::RespondError;
 use crate::query::{NoAnswer, QueryParams};
+use crate::repair::backlog_time;
 use crate::time::Instant;
 use crate::wire::message::DirectKind;
 use crate::wire::query::QueryKey;
@@ -23,8 +24,8 @@ impl Node {
     ///
     /// # Errors
     /// Fails if the node is leaving or the event exceeds `user_event_size_limit`. Returns
-    /// [`CommandError::Overloaded`] if the broadcast queues are full; wait while
-    /// [`is_congested`](Self::is_congested) to avoid this.
+    /// [`CommandError::Overloaded`] if the broadcast queues are full, or if a slow site could miss events
+    /// for good. Wait while [`is_congested`](Self::is_congested) to avoid this.
     ///
     /// # Examples
     ///
@@ -50,6 +51,13 @@ impl Node {
         });
         self.cx.check_running()?;
         self.broadcast.check_capacity(&self.cx)?;
+        // What the link to a site drops is left to repair, so it must stay in the history for that long.
+        let Self { cx, events, .. } = self;
+        if self.broadcast.has_slow_site(&self.members, cx)
+            && events.log.is_half_filled_within(backlog_time(cx), cx.now)
+        {
+            return Err(CommandError::Overloaded);
+        }
         let event = self.events.new_event(name, payload, coalesce, &self.cx)?;
         self.spreader().spread_own_event(event);
         Ok(event.ltime)

@@ -292,9 +292,9 @@ impl Node {
 
     /// Gives up old gaps, delivers the events behind them, and asks a peer for the other gaps.
     fn repair_gaps(&mut self) {
-        let timeout = self.repair_handler().give_up_gaps();
+        self.repair_handler().give_up_gaps(None);
         self.spreader().deliver_events();
-        self.repair_handler().request_gaps(timeout);
+        self.repair_handler().request_gaps();
     }
 
     fn expire_queries(&mut self) {

@@ -16,12 +16,14 @@
 //! its neighbours on the ring, by sending them a summary, and stops comparing checksums with other peers. A fetch
 //! ends if neighbours supply its data sooner. A site therefore gets its backlog over a slow link about once.
 //!
-//! - `steps`: comparing checksums, asking for gaps, and answering peers
+//! - `steps`: comparing checksums, and answering peers
+//! - `gaps`: asking for gaps, and giving them up
 //! - `topics`: the data sets that are compared
 //! - `fetch`: the transfers in flight, with their sizes and timeouts
 //! - `sites`: the members that may be behind a slow link
 
 mod fetch;
+mod gaps;
 pub(crate) mod sites;
 mod steps;
 mod topics;
@@ -31,6 +33,7 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
+pub(crate) use self::fetch::RequestKind;
 use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET, SILENCE_PROBES};
 pub(crate) use self::steps::RepairHandler;
 use crate::context::Cx;
@@ -193,7 +196,7 @@ impl Repair {
     /// Returns true if gaps may be given up. Their events may otherwise be further back in a backlog.
     pub(crate) fn may_give_up_gaps(&self, cx: &Cx) -> bool {
         let events = &self.topics[Topic::Events as usize];
-        let patience = cx.patience_of_probes(BACKLOG_PATIENCE_PROBES);
+        let patience = backlog_time(cx);
         let is_recent = |at| cx.now.since(at) < patience;
         !cx.partition.has_reunited(patience, cx) && !events.backlog_at.is_some_and(is_recent)
     }
@@ -260,17 +263,16 @@ impl Repair {
         self.fetches.max_listed(topic, peer)
     }
 
-    /// Records a request that has cost `bytes` so far, and returns its budget. It `is_partial` if it leaves out
-    /// buckets that differ.
+    /// Records a request that has cost `bytes` so far, and returns its budget.
     pub(crate) fn begin(
         &mut self,
         topic: Topic,
         peer: SocketAddr,
         bytes: usize,
-        is_partial: bool,
+        kind: RequestKind,
         cx: &Cx,
     ) -> u32 {
-        self.fetches.begin(topic, peer, bytes, is_partial, cx)
+        self.fetches.begin(topic, peer, bytes, kind, cx)
     }
 
     /// Ends a fetch because the peer's summary shows no difference.
@@ -313,6 +315,8 @@ impl Repair {
         } else if let Some(fetch) = ended
             && !delta.is_progress
             && !is_overtaken
+            // A backoff hides the checksum, which may be the only way to find a peer that can close the gaps.
+            && fetch.kind != RequestKind::Gaps
             && !schedule.has_received_backlog(SILENCE_PROBES, cx)
         {
             schedule.on_no_progress(fetch.spent, delta.bytes, cx);
@@ -335,6 +339,11 @@ impl Repair {
         cx.counters.repair_bytes_sent += bytes as u64;
         self.serving.charge(COST_PER_BYTE * bytes as u32, cx.now);
     }
+}
+
+/// Returns how long a backlog may take to arrive.
+pub(crate) fn backlog_time(cx: &Cx) -> Duration {
+    cx.time_of_probes(BACKLOG_PATIENCE_PROBES)
 }
 
 /// Returns `true` if a partition has healed so recently that its backlog may be on its way.

@@ -1,16 +1,16 @@
-//! The steps of repair: comparing checksums, asking for gaps, and answering peers.
+//! The steps of repair: comparing checksums, and answering peers.
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::fetch::MAX_BUDGET;
-use super::{Applied, Repair, sites};
+use super::{Applied, Repair, RequestKind, sites};
 use crate::batch::{Batcher, uses_batches};
 use crate::broadcast::{Broadcast, queueing_limit};
 use crate::clock::LamportClock;
+use crate::context::Cx;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
-use crate::context::{Cx, GAP_TIMEOUT_PROBES};
 use crate::events::Events;
 use crate::kv::States;
 use crate::member::Slot;
@@ -150,42 +150,6 @@ impl RepairHandler<'_> {
         }
     }
 
-    /// Gives up old gaps in the events. Returns the age at which that happens.
-    pub(crate) fn give_up_gaps(&mut self) -> Duration {
-        let timeout = self.cx.patience_of_probes(GAP_TIMEOUT_PROBES);
-        if self.repair.may_give_up_gaps(self.cx) {
-            self.events.log.expire(timeout, self.cx.now);
-        }
-        timeout
-    }
-
-    /// Asks a peer for the gaps that retransmission has not closed. Those in the state are given up after `timeout`.
-    pub(crate) fn request_gaps(&mut self, timeout: Duration) {
-        self.shorten_waits();
-        let age = self.cx.gap_delay();
-        let now = self.cx.now;
-        let events = self.events.log.gaps(age, now);
-        let states = self.states.gaps(age, timeout, self.members, now);
-        for (topic, gaps) in [(Topic::Events, events), (Topic::State, states)] {
-            if gaps.is_empty() || self.repair.fetches.may_close_gaps(topic, self.cx) {
-                continue;
-            }
-            let peer = if self.repair.is_receiving_backlog(topic, self.cx) {
-                self.random_neighbour()
-            } else if self.repair.spares_far_links(self.cx) {
-                self.random_peer_in_site()
-            } else {
-                self.random_repair_peer()
-            };
-            if let Some(peer) = peer {
-                self.send_request(&peer, topic, Request::listing(gaps), 0);
-            }
-        }
-        if self.states.has_gaps() {
-            self.cx.watch_gaps();
-        }
-    }
-
     /// Handles a peer's message. Returns its delta, if it has one.
     pub(crate) fn on_message<'a>(&mut self, message: &RepairMessage<'a>) -> Option<Fetched<'a>> {
         let RepairMessage {
@@ -223,13 +187,7 @@ impl RepairHandler<'_> {
         None
     }
 
-    fn shorten_waits(&mut self) {
-        let is_sending = |link| self.broadcast.is_sending(link);
-        self.repair.fetches.shorten_waits(is_sending, self.cx);
-    }
-
     fn on_summary(&mut self, peer: &Peer, topic: Topic, summary: &[u8]) {
-        self.shorten_waits();
         let addr = peer.dest.addr;
         let is_neighbour = || {
             let neighbours = sites::neighbours(self.broadcast, self.members, self.cx);
@@ -264,6 +222,11 @@ impl RepairHandler<'_> {
             duplicates: duplicates_before,
         } = *fetched;
         let is_progress = self.checksums().topics[topic as usize] != checksum;
+        let fetches = &self.repair.fetches;
+        let answers_gaps = !is_truncated && fetches.has_asked_for_gaps(topic, peer.dest.addr);
+        if topic == Topic::Events && answers_gaps {
+            self.give_up_gaps(Some(peer.id));
+        }
         if topic == Topic::Members && !is_progress {
             self.members.unlist_refused();
         }
@@ -309,22 +272,19 @@ impl RepairHandler<'_> {
     }
 
     /// `spent` is the size of the summary that has led to the request, or zero if that lists gaps.
-    fn send_request(&mut self, to: &Peer, topic: Topic, request: Request, spent: usize) {
+    pub(super) fn send_request(&mut self, to: &Peer, topic: Topic, request: Request, spent: usize) {
         let counters = &mut self.cx.counters;
         counters.differences += 1;
         counters.event_gaps += u64::from(matches!(topic, Topic::Events | Topic::GossipedEvents));
         counters.state_fetches += u64::from(topic == Topic::State);
         let body = request.encode();
-        let budget = self.repair.begin(
-            topic,
-            to.dest.addr,
-            spent + body.len(),
-            request.is_partial,
-            self.cx,
-        );
-        self.repair
-            .fetches
-            .on_sent(topic, to.dest.addr, to.id, spent == 0);
+        let kind = match spent {
+            0 => RequestKind::Gaps,
+            _ if request.is_partial => RequestKind::Partial,
+            _ => RequestKind::Whole,
+        };
+        let (addr, spent) = (to.dest.addr, spent + body.len());
+        let budget = self.repair.begin(topic, addr, spent, kind, self.cx);
         self.send_repair(to, topic, RepairStep::Request { budget }, &body);
     }
 
@@ -340,17 +300,11 @@ impl RepairHandler<'_> {
         self.broadcast.send(to, &Payload::Repair(message), self.cx);
     }
 
-    fn neighbours(&mut self) -> Vec<Peer> {
+    pub(super) fn neighbours(&mut self) -> Vec<Peer> {
         sites::neighbours(self.broadcast, self.members, self.cx)
     }
 
-    fn random_neighbour(&mut self) -> Option<Peer> {
-        let mut neighbours = self.neighbours();
-        let index = self.rng.next_u64().checked_rem(neighbours.len() as u64)?;
-        Some(neighbours.swap_remove(index as usize))
-    }
-
-    fn random_repair_peer(&mut self) -> Option<Peer> {
+    pub(super) fn random_repair_peer(&mut self) -> Option<Peer> {
         let key = self.rng.next_u64();
         let able = |_, it: &Record| it.state() == State::Alive && it.profile.tree;
         let is_prompt =
@@ -361,7 +315,7 @@ impl RepairHandler<'_> {
 
     /// Like [`random_repair_peer`](Self::random_repair_peer), but prefers this node's site. When a partition heals,
     /// all nodes ask at once, and the link between two sites may be slow.
-    fn random_peer_in_site(&mut self) -> Option<Peer> {
+    pub(super) fn random_peer_in_site(&mut self) -> Option<Peer> {
         let key = self.rng.next_u64();
         let is_near = |slot, record: &Record| {
             record.state() == State::Alive
@@ -373,7 +327,7 @@ impl RepairHandler<'_> {
         near.or_else(|| self.random_repair_peer())
     }
 
-    fn repair_peer(&self, member: Option<&Record>) -> Option<Peer> {
+    pub(super) fn repair_peer(&self, member: Option<&Record>) -> Option<Peer> {
         let profile = &member?.profile;
         let able = self.cx.tree && profile.tree && profile.name != self.cx.name;
         able.then(|| Peer::member(profile, self.cx))

@@ -93,6 +93,28 @@ fn hasty_members_shorten_no_default_tolerance_in_a_large_cluster() {
 }
 
 #[test]
+fn a_slightly_shorter_suspicion_shortens_no_default_tolerance() {
+    let text = "lasts = '20s'
+        cluster = { nodes = 200, joined = true }
+        expect.pairs = true
+        variant = [{ nodes = '0..60', config.suspicion_mult = 3 }]
+        fault = [{ at = '3s', for = '15s', pause.nodes = [100, 120, 140, 160, 180] }]";
+    holds(text, 3);
+}
+
+#[test]
+fn the_responses_that_queue_at_a_requester_are_sent_only_once() {
+    let text = "lasts = '3s'
+        cluster = { nodes = 1000, joined = true }
+        hosts = { per_input = '100us', per_kilobyte = '100us' }
+        work = [{ every = '1s', until = '3s', query.payload = 400 }]";
+    for report in runs(text, 1) {
+        // A probe, a query and a response, each with its ack.
+        assert!(report.datagrams_per_node_per_second < 7.0, "{report}");
+    }
+}
+
+#[test]
 fn distant_members_delay_no_bypass_when_a_partition_begins() {
     let text = "lasts = '60s'
         cluster = { nodes = 40, joined = true }
@@ -168,4 +190,16 @@ fn the_storm_on_a_full_shared_link_ends_although_its_members_keep_refuting() {
         let prompt = report.delivered_after.iter().filter(|time| **time < 1.0);
         assert!(prompt.count() > 15, "{report}");
     }
+}
+
+#[test]
+fn many_senders_that_fill_the_link_to_a_site_are_refused_before_events_are_lost() {
+    let text = "lasts = '150s'
+        cluster = { nodes = 29, joined = true, region_tags = true }
+        config.event_buffer = 256
+        network.regions = { nodes = [9, 20], distances = [['1ms', '51ms'], ['51ms', '1ms']] }
+        expect = { delivered_to_all_within = '90s', allow_refusals = true }
+        work = [{ until = '50s', every = '15ms', event = { nodes = '9..29', payload = 400 } }]
+        fault = [{ link = { side = '0..9', bytes_per_second = 16000 } }]";
+    holds(text, 1);
 }

@@ -37,6 +37,7 @@ scenarios_hold! {
     brief_detours_do_not_multiply_the_traffic: "64000385-detours-under-loss",
     a_fixed_detection_time_withholds_no_confirmation: "68002761-confirmation-of-a-slow-peer",
     a_single_helper_does_not_slow_the_search_for_a_relay: "68001689-rare-relay",
+    requests_for_gaps_do_not_keep_a_backlog_away: "71952-gaps-hide-the-checksum",
     two_survivors_owe_no_fast_crash_detection: "2046-crash-among-three",
     newcomers_do_not_lengthen_a_suspicion: "2313-growth-during-a-suspicion",
     a_newcomer_is_probed_in_the_current_round: "40194-crash-of-a-newcomer",

@@ -111,8 +111,6 @@ pub(crate) struct Delays {
     outage_at: Option<Instant>,
     /// The delay of the peers that have just become late.
     onset: SharedDelay,
-    /// The delay of the latest acks beyond the probe timeout, unless their senders are ailing.
-    latest: Allowance,
     /// The delay of the latest acks that have waited although their senders were not known to be late.
     queue: Allowance,
     ailing: Ailing,

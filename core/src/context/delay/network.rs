@@ -41,15 +41,10 @@ impl Cx {
         !delay.is_zero() && !self.has_turn_within(memory, peer)
     }
 
-    /// Notes a round trip beyond the probe timeout, unless its peer is ailing.
+    /// Notes a round trip beyond the probe timeout. That of a peer which is known to lag or is ailing is no news.
     pub(super) fn on_late_round_trip(&mut self, peer: SocketAddr, round_trip: Duration) {
-        if self.is_ailing(peer) {
-            return;
-        }
-        let (delay, interval) = (self.delay_after(round_trip), self.params.probe_interval);
-        let memory = memory_of(delay, interval);
-        self.delays.latest.raise(delay, memory, self.now);
-        if self.peer_lag(peer).is_zero() {
+        if !self.is_ailing(peer) && self.peer_lag(peer).is_zero() {
+            let (delay, interval) = (self.delay_after(round_trip), self.params.probe_interval);
             self.delays.onset.on_late(peer, delay, self.now, interval);
         }
     }
@@ -90,26 +85,11 @@ impl Cx {
         (self.params.probe_interval + self.lag_of_full_link()) * probes
     }
 
-    /// Returns the same for the wait before events are given up. That cannot be undone, so any two late peers lengthen it.
-    pub(crate) fn patience_of_probes(&self, probes: u32) -> Duration {
-        let shared = self.delays.records.of_any_two(self.now);
-        let delay = shared.max(self.delays.warned.at(self.now));
-        (self.params.probe_interval + self.lag_at(delay)) * probes
-    }
-
     /// Returns the longest delay that several peers have shown, here or to another node.
     #[inline]
     pub(super) fn shared_delay(&self) -> Duration {
         let warned = self.delays.warned.at(self.now);
-        self.measured_shared_delay().max(warned)
-    }
-
-    /// Returns the delay that several peers have shown here. Their records outlast a queue, and also members that have
-    /// stopped, so it counts only while acks are late.
-    #[inline]
-    pub(super) fn measured_shared_delay(&self) -> Duration {
-        let shared = self.delays.records.shared(self.now);
-        shared.min(self.delays.latest.at(self.now).max(self.queue_delay()))
+        self.delays.records.shared(self.now).max(warned)
     }
 
     /// Returns `true` if the delay of some peers may be that of others in their site which answer promptly.

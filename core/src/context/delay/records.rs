@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use super::allowance::{Allowance, SharedDelay};
+use super::allowance::{Allowance, SharedDelay, memory_of};
 use super::key::AddressKey;
 use super::{PEER_MEMORY_PROBES, Place, TIMEOUT_MARGIN};
 use crate::sorted::SortedMap;
@@ -32,8 +32,8 @@ struct Site {
 #[derive(Debug, Clone, Copy, Default, Saved)]
 struct LatePeer {
     allowance: Allowance,
-    /// It has declared that the fault is its own, so its delay says nothing about other members.
-    is_ailing: bool,
+    /// What its delay says about other members: nothing if it is ailing, or once a queue would have drained.
+    evidence: Allowance,
 }
 
 #[derive(Debug, Clone, Default, Saved)]
@@ -41,7 +41,7 @@ pub(super) struct Records {
     /// The peers whose last ack was late, unless their site explained that.
     peers: SortedMap<AddressKey, LatePeer>,
     sites: Vec<Site>,
-    /// The longest delay that a site, or two peers that are not ailing, have at present. It is derived from the fields above.
+    /// The longest delay that a site, or two peers that are not ailing, have recently shown. It is derived from the fields above.
     shared: Allowance,
     /// Since when there has been such a delay without a break, and when a late ack has last confirmed it.
     shared_since: Instant,
@@ -79,11 +79,6 @@ impl Records {
     /// Returns the time over which late acks have shown the shared delay.
     pub(super) fn time_shown(&self) -> Duration {
         self.confirmed_at.since(self.shared_since)
-    }
-
-    /// Returns the longest delay that a site or any two peers have, whether or not they are ailing.
-    pub(super) fn of_any_two(&self, now: Instant) -> Duration {
-        self.longest_of_two(|_| true, now).at(now)
     }
 
     /// Returns the usual round trip to a site, unless it has no record.
@@ -137,8 +132,11 @@ impl Records {
             // The longer its round trips, the rarer is news from it.
             let memory = probe_interval.max(delay / 2) * PEER_MEMORY_PROBES;
             peer.allowance.raise(delay, memory, now);
-            peer.is_ailing = is_ailing;
-            if !is_ailing {
+            if is_ailing {
+                peer.evidence = Allowance::default();
+            } else {
+                let memory = memory_of(delay, probe_interval);
+                peer.evidence.raise(delay, memory, now);
                 self.confirmed_at = now;
             }
             self.derive_shared(now);
@@ -148,7 +146,7 @@ impl Records {
     /// Notes that a peer has declared itself ailing, which explains its earlier acks too.
     pub(super) fn on_ailing_peer(&mut self, addr: SocketAddr, now: Instant) {
         if let Some(peer) = self.peers.get_mut(&addr.into()) {
-            peer.is_ailing = true;
+            peer.evidence = Allowance::default();
             self.derive_shared(now);
         }
     }
@@ -204,13 +202,13 @@ impl Records {
         if self.shared(now).is_zero() {
             self.shared_since = now;
         }
-        self.shared = self.longest_of_two(|peer| !peer.is_ailing, now);
+        self.shared = self.longest_of_two(now);
     }
 
-    /// Returns the longest delay of a site, or of two peers that count.
-    fn longest_of_two(&self, counts: fn(&&LatePeer) -> bool, now: Instant) -> Allowance {
+    /// Returns the longest delay of a site, or the longest of which two peers are evidence.
+    fn longest_of_two(&self, now: Instant) -> Allowance {
         let [mut longest, mut second] = [Allowance::default(); 2];
-        for peer in self.peers.values().filter(counts).map(|it| it.allowance) {
+        for peer in self.peers.values().map(|it| it.evidence) {
             if peer.at(now) > longest.at(now) {
                 [longest, second] = [peer, longest];
             } else if peer.at(now) > second.at(now) {

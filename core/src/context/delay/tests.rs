@@ -200,11 +200,9 @@ fn peers_that_declare_themselves_ailing_stop_delaying_others_in_an_outage() {
         ]);
         cx.on_outage();
         assert_eq!(cx.lag(place(0, 9)), LATE * 2);
-        let patience = cx.patience_of_probes(1);
         cx.on_declaration(place(0, 1).addr, declared);
         assert_eq!(cx.lag(place(0, 9)), Duration::ZERO);
         assert_eq!(cx.lag(place(0, 1)), LATE * 2);
-        assert_eq!(cx.patience_of_probes(1), patience);
     }
 }
 

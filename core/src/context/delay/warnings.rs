@@ -15,7 +15,7 @@ impl Cx {
     /// those of a full link must have kept coming for a probe timeout.
     #[inline]
     pub(crate) fn take_lag_warning(&mut self, members: usize) -> Option<Duration> {
-        let lag = self.lag_at(self.measured_shared_delay());
+        let lag = self.lag_at(self.delays.records.shared(self.now));
         if lag.is_zero() || self.delays.prompt_at != self.now || !self.doubts_network() {
             return None;
         }

@@ -5,9 +5,11 @@
 //! exactly. Unlike a counter, it also gives a gap as a range of times, which is what applications and
 //! snapshots use.
 //!
+//! - `gap`: the events that are known to be missing, and when they are given up
 //! - `delta`: what repair reads from the log and applies to it
 
 mod delta;
+mod gap;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +21,7 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 pub(crate) use self::delta::{LogItem, seen_at};
+use self::gap::Gap;
 use super::stored_size;
 use crate::clock::LamportTime;
 use crate::reconcile::Entry;
@@ -73,33 +76,6 @@ struct Cursor {
     absent: Option<Instant>,
     /// The last event that was evicted from the history.
     evicted: LamportTime,
-}
-
-/// An origin of which events are known to be missing.
-#[derive(Debug, Clone, Default, Saved)]
-struct Gap {
-    /// When the gap was found, or repair last made progress on it.
-    since: Instant,
-    /// Later events, by time.
-    held: SortedMap<LamportTime, Logged>,
-    /// An event that a peer knows of but does not have.
-    expected: LamportTime,
-    /// When that event was first seen, if a peer knows.
-    expected_seen: Option<Instant>,
-}
-
-impl Gap {
-    /// Returns the time of the last event in the first missing run.
-    fn end(&self) -> LamportTime {
-        let first = self.held.first_key_value();
-        first.map_or(self.expected, |(_, held)| held.previous)
-    }
-
-    /// Returns an instant by which the first missing run had been seen.
-    fn end_seen(&self) -> Option<Instant> {
-        let first = self.held.first_key_value();
-        first.map_or(self.expected_seen, |(_, held)| held.seen)
-    }
 }
 
 #[derive(Debug, Clone, Default, Saved)]
@@ -203,18 +179,11 @@ impl EventLog {
         }
     }
 
-    /// Gives up the gaps on which repair has made no progress for `timeout`.
-    pub(crate) fn expire(&mut self, timeout: Duration, now: Instant) {
-        for origin in self.gaps.keys().copied().collect::<Vec<_>>() {
-            while let Some(gap) = self.gaps.get(&origin)
-                && gap.since + timeout <= now
-            {
-                // Skipping a gap is not progress, so it does not restart the timeout of the next gap.
-                let since = gap.since;
-                self.skip(origin, gap.end(), gap.end_seen(), since);
-            }
-        }
-        self.enforce_bounds(now);
+    /// Returns true if the events of the last `period` fill half of the history.
+    pub(crate) fn is_half_filled_within(&self, period: Duration, now: Instant) -> bool {
+        let is_recent = |logged: &&Logged| logged.seen.is_some_and(|at| now.since(at) < period);
+        let recent = self.history.iter().filter(is_recent);
+        recent.map(Logged::size).sum::<usize>() > self.capacity / 2
     }
 
     /// Returns true if no origin is known.

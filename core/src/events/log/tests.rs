@@ -65,7 +65,7 @@ fn each_event_is_delivered_or_reported_once_and_in_order() {
             assert!(log.held_bytes.max(log.history_bytes) <= log.capacity);
         }
         add(&mut log, 7, 49, 50);
-        log.expire(SECOND, Instant::ZERO + SECOND);
+        log.expire(SECOND, |_| false, Instant::ZERO + SECOND);
         let accounted = released(&mut log)
             .into_iter()
             .flat_map(|it| it.map_or_else(|lost| lost, |time| time..time + 1));
@@ -79,9 +79,9 @@ fn a_gap_blocks_only_its_own_origin_and_only_until_the_timeout() {
     let mut log = EventLog::new(1000);
     add(&mut log, 7, 3, 5);
     add(&mut log, 8, 0, 6);
-    log.expire(SECOND, Instant::from_millis(999));
+    log.expire(SECOND, |_| false, Instant::from_millis(999));
     assert_eq!(released(&mut log), [Ok(6)]);
-    log.expire(SECOND, Instant::from_millis(1000));
+    log.expire(SECOND, |_| false, Instant::from_millis(1000));
     assert_eq!(released(&mut log), [Err(1..4), Ok(5)]);
 }
 
@@ -124,7 +124,7 @@ fn a_forgotten_origin_can_go_on_but_is_not_delivered_twice() {
     log.take();
     add(&mut log, 1, 0, 1);
     add(&mut log, 2, 2, 20_000);
-    log.expire(SECOND, Instant::ZERO + SECOND);
+    log.expire(SECOND, |_| false, Instant::ZERO + SECOND);
     assert_eq!(released(&mut log), [Ok(20_000)]);
     assert_eq!(log.cursors.len(), MAX_ORIGINS);
 }
@@ -175,7 +175,7 @@ fn a_gap_below_the_floor_is_reported_if_it_may_be_new() {
         seen: Some(now),
     };
     log.insert(logged, now);
-    log.expire(SECOND, now + SECOND);
+    log.expire(SECOND, |_| false, now + SECOND);
     assert_eq!(released(&mut log), [Err(11..15), Ok(25)]);
 }
 
@@ -221,7 +221,7 @@ fn a_new_event_below_the_floor_that_no_peer_supplies_is_reported() {
         panic!("the peer has only a cursor");
     };
     log.on_omitted(omitted, now);
-    log.expire(SECOND, now + SECOND);
+    log.expire(SECOND, |_| false, now + SECOND);
     assert_eq!(released(&mut log), [Err(1..11)]);
 }
 
@@ -231,6 +231,6 @@ fn a_newcomer_s_first_report_of_a_sender_covers_a_clock_that_was_behind() {
     log.raise_floor(LamportTime::new(20), Instant::ZERO);
     // The lost events have the times 3 and 24.
     add(&mut log, 7, 24, 25);
-    log.expire(SECOND, Instant::ZERO + SECOND);
+    log.expire(SECOND, |_| false, Instant::ZERO + SECOND);
     assert_eq!(released(&mut log), [Err(1..25), Ok(25)]);
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::context::Cx;
 use crate::push_pull::arrival::Arrival;
-use crate::repair::{Applied, Repair};
+use crate::repair::{Applied, Repair, RequestKind};
 use crate::wire::message::{Checksums, Clocks, Topic};
 use crate::wire::native::read_packet;
 use crate::{Counters, LamportTime, QueryParams, Wires};
@@ -141,7 +141,8 @@ fn late_copies_of_a_delta_and_empty_ones_do_not_suspend_repair() {
         let mut topics = repair.compare(checksums(1), checksums(2), &cx);
         topics.any(|topic| topic == Topic::Events)
     };
-    let request = |repair: &mut Repair| repair.begin(Topic::Events, addr(1), 0, false, &cx);
+    let request =
+        |repair: &mut Repair| repair.begin(Topic::Events, addr(1), 0, RequestKind::Whole, &cx);
     let answer = |repair: &mut Repair, bytes, is_progress| {
         let delta = Applied {
             bytes,

@@ -6,11 +6,16 @@ use alloc::string::ToString;
 use super::*;
 use crate::clock::LamportTime;
 use crate::context::outbox::Output;
+use crate::repair::RequestKind;
 use crate::wire::message::{ChainedEvent, Sender, Topic, UserEvent};
 
 impl Cluster {
     /// Gives node `n` the event of one sender that has this Lamport time, as if it had come down the tree.
     fn give_event(&mut self, n: usize, time: u64, payload: &[u8]) {
+        self.give_event_from(None, n, time, payload);
+    }
+
+    fn give_event_from(&mut self, sender: Option<&Name>, n: usize, time: u64, payload: &[u8]) {
         let name = (time - 1).to_string();
         let chained = ChainedEvent {
             origin: 7,
@@ -23,11 +28,16 @@ impl Cluster {
             },
         };
         let sender = Sender {
-            name: None,
+            name: sender.map(Into::into),
             sent: None,
         };
         self.nodes[n].handle_tick(self.now);
         self.nodes[n].spreader().on_tree_event(&chained, sender);
+    }
+
+    fn has_missed_events(&self, n: usize) -> bool {
+        let mut events = self.events.iter();
+        events.any(|(at, event)| *at == n && matches!(event, Event::EventsMissed { .. }))
     }
 
     /// Gives an event to all nodes but one, and keeps that apart until repair no longer leaves the event to the tree.
@@ -49,7 +59,7 @@ fn a_peer_that_offers_a_repair_and_does_not_answer_delays_no_request_for_a_gap()
         cluster.give_event(n, time, &[]);
     }
     let Node { repair, cx, .. } = &mut cluster.nodes[1];
-    repair.begin(Topic::Events, addr(9), 1, false, cx);
+    repair.begin(Topic::Events, addr(9), 1, RequestKind::Whole, cx);
     cluster.run(SECOND / 4);
     assert!(cluster.has_numbered(1, 2));
 }
@@ -101,4 +111,37 @@ fn a_queue_towards_other_members_delays_no_repair_between_prompt_ones() {
         cluster.run(SECOND + SECOND / 100);
         assert!(cluster.has_numbered(behind, 1), "node {behind}");
     }
+}
+
+#[test]
+fn a_gap_waits_for_the_answer_of_its_sender_while_that_lives() {
+    let config = Config {
+        push_pull_interval: Duration::ZERO,
+        suspicion_mult: 60,
+        ..Config::lan()
+    };
+    for has_event in [true, false] {
+        let mut cluster = Cluster::joined(2, config.clone());
+        cluster.sever(0..1, 1..2);
+        if has_event {
+            cluster.give_event_from(Some(&name(0)), 0, 1, &[]);
+        }
+        cluster.give_event_from(Some(&name(0)), 1, 2, &[]);
+        cluster.run(30 * SECOND);
+        assert!(!cluster.has_missed_events(1));
+        cluster.mend();
+        cluster.run(20 * SECOND);
+        assert_eq!(cluster.has_numbered(1, 2), has_event);
+        assert_eq!(cluster.has_missed_events(1), !has_event);
+    }
+}
+
+#[test]
+fn a_gap_is_given_up_when_its_sender_has_failed() {
+    let mut cluster = Cluster::joined(2, Config::lan());
+    cluster.sever(0..1, 1..2);
+    cluster.give_event_from(Some(&name(0)), 1, 2, &[]);
+    cluster.run(30 * SECOND);
+    assert_eq!(cluster.status(1, 0), Some(Status::Failed));
+    assert!(cluster.has_missed_events(1));
 }

@@ -13,7 +13,6 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 use crate::context::Cx;
-use crate::context::peer::PeerId;
 use crate::time::Instant;
 use crate::wire::message::Topic;
 
@@ -35,6 +34,17 @@ pub(super) const MAX_FETCHES: usize = 2;
 /// Probe intervals of silence that end a transfer: a fetch whose peer has begun to answer, or a backlog.
 pub(super) const SILENCE_PROBES: u32 = 3;
 
+/// What a request asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+pub(crate) enum RequestKind {
+    /// All buckets of a summary that differ.
+    Whole,
+    /// Some of those buckets.
+    Partial,
+    /// The gaps that this node has seen.
+    Gaps,
+}
+
 #[derive(Debug, Clone, Copy, Saved)]
 pub(super) struct Fetch {
     topic: Topic,
@@ -44,14 +54,9 @@ pub(super) struct Fetch {
     pub(super) spent: u32,
     /// False between two deltas, while the next summary is awaited.
     is_requested: bool,
-    /// Whether the request has left out buckets that differ.
-    is_partial: bool,
+    pub(super) kind: RequestKind,
     /// Whether another peer has supplied data since the request.
     pub(super) is_overtaken: bool,
-    /// The link that carries the request.
-    link: Option<PeerId>,
-    /// Whether the request lists gaps instead of answering a summary.
-    lists_gaps: bool,
     /// When the request was sent, and when the first fragment of the delta arrived.
     began: Instant,
     receiving_since: Option<Instant>,
@@ -61,9 +66,13 @@ pub(super) struct Fetch {
 impl Fetch {
     /// Returns true if the peer may have more to give after a delta of `bytes` that is not truncated.
     pub(super) const fn may_have_more(&self, bytes: usize) -> bool {
-        // A request for gaps names only the first of each sender. A large answer counts as a backlog, during which
-        // no checksum would reveal the rest.
-        self.is_partial || self.lists_gaps && bytes >= MIN_BUDGET as usize
+        match self.kind {
+            RequestKind::Whole => false,
+            RequestKind::Partial => true,
+            // It names only the first gap of each sender. A large answer counts as a backlog, during which no
+            // checksum would reveal the rest.
+            RequestKind::Gaps => bytes >= MIN_BUDGET as usize,
+        }
     }
 
     /// Returns the budget that would have taken one probe timeout, after a delta of `bytes`. With the wait for
@@ -115,13 +124,21 @@ impl Fetches {
     pub(super) fn may_close_gaps(&self, topic: Topic, cx: &Cx) -> bool {
         self.fetches.iter().any(|fetch| {
             let is_answering = fetch.receiving_since.is_some() || !fetch.is_requested;
-            fetch.topic == topic && cx.now < fetch.deadline && (fetch.lists_gaps || is_answering)
+            fetch.topic == topic
+                && cx.now < fetch.deadline
+                && (fetch.kind == RequestKind::Gaps || is_answering)
         })
     }
 
     /// Returns true if a peer has been asked for its next summary.
     pub(super) fn awaits_summary(&self, topic: Topic, peer: SocketAddr) -> bool {
         self.get(topic, peer).is_some_and(|it| !it.is_requested)
+    }
+
+    /// Returns true if the last request to a peer has listed gaps.
+    pub(super) fn has_asked_for_gaps(&self, topic: Topic, peer: SocketAddr) -> bool {
+        self.get(topic, peer)
+            .is_some_and(|it| it.kind == RequestKind::Gaps)
     }
 
     /// Returns true if a request to a peer is in flight.
@@ -157,14 +174,12 @@ impl Fetches {
         topic: Topic,
         peer: SocketAddr,
         spent: usize,
-        is_partial: bool,
+        kind: RequestKind,
         cx: &Cx,
     ) -> u32 {
         let budget = self.budget(topic, peer);
-        // A fetch blocks other fetches, so a single late peer gets no longer timeout. Its late answer is still
-        // applied.
         let timeout = if self.awaits_summary(topic, peer) || cx.may_have_full_link() {
-            silence(peer, cx)
+            silence(cx)
         } else {
             cx.params.probe_timeout
         };
@@ -174,42 +189,13 @@ impl Fetches {
             budget,
             spent: spent as u32,
             is_requested: true,
-            is_partial,
+            kind,
             is_overtaken: false,
-            link: None,
-            lists_gaps: false,
             began: cx.now,
             receiving_since: None,
             deadline: cx.now + timeout,
         });
         budget
-    }
-
-    /// Notes which link carries the request that has just begun, and whether that lists gaps.
-    pub(super) fn on_sent(
-        &mut self,
-        topic: Topic,
-        peer: SocketAddr,
-        link: PeerId,
-        lists_gaps: bool,
-    ) {
-        if let Some(index) = self.position(topic, peer) {
-            self.fetches[index].link = Some(link);
-            self.fetches[index].lists_gaps = lists_gaps;
-        }
-    }
-
-    /// Stops allowing for a lag that has ended, and for any lag where an unanswered request has left its link. An answer
-    /// follows the ack closely, unless the request was lost or its peer does not know this node.
-    pub(super) fn shorten_waits(&mut self, is_sending: impl Fn(PeerId) -> bool, cx: &Cx) {
-        for fetch in &mut self.fetches {
-            let has_left = fetch.link.is_some_and(|link| !is_sending(link));
-            let wait = match has_left && fetch.receiving_since.is_none() {
-                true => cx.params.probe_interval * SILENCE_PROBES,
-                false => silence(fetch.peer, cx),
-            };
-            fetch.deadline = fetch.deadline.min(cx.now + wait);
-        }
     }
 
     /// Adds a fetch. It replaces the one from the same peer, or else, if there are too many, the first to time out.
@@ -238,7 +224,7 @@ impl Fetches {
 
         for fetch in self.fetches.iter_mut().filter(is_answered) {
             fetch.receiving_since.get_or_insert(cx.now);
-            fetch.deadline = cx.now + silence(peer, cx);
+            fetch.deadline = cx.now + silence(cx);
         }
     }
 
@@ -272,19 +258,16 @@ impl Fetches {
             budget: ended.map_or(MIN_BUDGET, |fetch| fetch.next_budget(bytes, cx)),
             spent: 0,
             is_requested: false,
-            is_partial: false,
+            kind: RequestKind::Whole,
             is_overtaken: false,
-            link: None,
-            lists_gaps: false,
             began: cx.now,
             receiving_since: None,
-            deadline: cx.now + silence(peer, cx),
+            deadline: cx.now + silence(cx),
         });
     }
 }
 
-fn silence(peer: SocketAddr, cx: &Cx) -> Duration {
-    cx.time_of_probes(1)
-        .max(cx.params.probe_interval + cx.peer_lag(peer))
-        * SILENCE_PROBES
+/// No lag lengthens this, because a fetch blocks others, and a late answer is still applied.
+fn silence(cx: &Cx) -> Duration {
+    cx.params.probe_interval * SILENCE_PROBES
 }

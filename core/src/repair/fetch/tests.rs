@@ -11,7 +11,7 @@ fn budgets(kib_per_second: u32) -> [u32; 6] {
     let mut cx = Cx::alone(crate::Config::lan());
     let mut fetches = Fetches::default();
     [(); 6].map(|()| {
-        let budget = fetches.begin(TOPIC, peer(2), 0, false, &cx);
+        let budget = fetches.begin(TOPIC, peer(2), 0, RequestKind::Whole, &cx);
         fetches.on_fragment(peer(2), &cx);
         cx.now = cx.now + Duration::from_secs((budget >> 10).into()) / kib_per_second;
         let ended = fetches.on_delta(TOPIC, peer(2));
@@ -31,7 +31,7 @@ fn deltas_grow_until_one_takes_a_probe_timeout() {
 fn a_request_times_out_after_silence_even_at_a_late_peer() {
     let mut cx = Cx::alone(crate::Config::lan());
     let mut fetches = Fetches::default();
-    fetches.begin(TOPIC, peer(2), 0, false, &cx);
+    fetches.begin(TOPIC, peer(2), 0, RequestKind::Whole, &cx);
     cx.now = cx.now + cx.params.probe_timeout;
     assert_eq!(fetches.in_flight(TOPIC, &cx), 0);
 
@@ -41,52 +41,27 @@ fn a_request_times_out_after_silence_even_at_a_late_peer() {
         assert!(fetches.awaits_delta(TOPIC, peer(2), &cx));
     }
     cx.on_declaration(peer(3), cx.params.probe_timeout);
-    fetches.begin(TOPIC, peer(3), 0, false, &cx);
+    fetches.begin(TOPIC, peer(3), 0, RequestKind::Whole, &cx);
     cx.now = cx.now + cx.params.probe_interval * 2;
     assert_eq!(fetches.in_flight(TOPIC, &cx), 0);
     assert!(fetches.on_delta(TOPIC, peer(3)).is_some());
 }
 
-/// Returns whether a request is still awaited after five probe intervals, while other members lag.
-fn is_awaited_during_a_lag(is_acknowledged: bool, is_answered: bool) -> bool {
-    let mut cx = Cx::alone(crate::Config::lan());
-    cx.on_lag_warning(cx.params.probe_interval * 2);
-    cx.on_outage();
-    let mut fetches = Fetches::default();
-    fetches.begin(TOPIC, peer(2), 0, false, &cx);
-    fetches.on_sent(TOPIC, peer(2), 2, false);
-    if is_answered {
-        fetches.on_fragment(peer(2), &cx);
-    }
-    for _ in 0..5 {
-        fetches.shorten_waits(|_| !is_acknowledged, &cx);
-        cx.now = cx.now + cx.params.probe_interval;
-    }
-    fetches.in_flight(TOPIC, &cx) > 0
-}
-
 #[test]
-fn a_stalled_answer_is_awaited_for_no_longer_than_its_peer_lags() {
-    let mut cx = Cx::alone(crate::Config::lan());
-    cx.on_declaration(peer(2), cx.params.probe_interval * 8);
-    let mut fetches = Fetches::default();
-    fetches.begin(TOPIC, peer(2), 0, false, &cx);
-    fetches.on_fragment(peer(2), &cx);
-    for (has_recovered, in_flight) in [(false, 1), (true, 0)] {
-        if has_recovered {
-            cx.forget_delay(peer(2));
+fn no_lag_prolongs_the_wait_for_a_silent_peer() {
+    for is_answered in [false, true] {
+        let mut cx = Cx::alone(crate::Config::lan());
+        cx.on_lag_warning(cx.params.probe_interval * 2);
+        cx.on_outage();
+        cx.on_declaration(peer(2), cx.params.probe_interval * 8);
+        let mut fetches = Fetches::default();
+        fetches.begin(TOPIC, peer(2), 0, RequestKind::Whole, &cx);
+        if is_answered {
+            fetches.on_fragment(peer(2), &cx);
         }
-        fetches.shorten_waits(|_| false, &cx);
         cx.now = cx.now + cx.params.probe_interval * SILENCE_PROBES;
-        assert_eq!(fetches.in_flight(TOPIC, &cx), in_flight);
+        assert_eq!(fetches.in_flight(TOPIC, &cx), 0);
     }
-}
-
-#[test]
-fn a_lag_does_not_prolong_the_wait_for_a_peer_that_ignores_a_request() {
-    assert!(!is_awaited_during_a_lag(true, false));
-    assert!(is_awaited_during_a_lag(false, false));
-    assert!(is_awaited_during_a_lag(true, true));
 }
 
 #[test]
@@ -97,9 +72,9 @@ fn a_fetch_from_a_late_peer_blocks_only_the_offers_of_other_late_ones() {
         cx.on_declaration(addr, cx.params.probe_interval * 2);
     }
     let mut fetches = Fetches::default();
-    fetches.begin(TOPIC, late, 0, false, &cx);
+    fetches.begin(TOPIC, late, 0, RequestKind::Whole, &cx);
     assert!(fetches.blocks(TOPIC, also_late, &cx));
     assert!(!fetches.blocks(TOPIC, prompt, &cx));
-    fetches.begin(TOPIC, prompt, 0, false, &cx);
+    fetches.begin(TOPIC, prompt, 0, RequestKind::Whole, &cx);
     assert!(fetches.blocks(TOPIC, also_prompt, &cx));
 }

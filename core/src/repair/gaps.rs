@@ -1,0 +1,88 @@
+//! Asking for the gaps in events and state, and giving them up.
+
+use core::time::Duration;
+
+use super::RepairHandler;
+use crate::context::GAP_TIMEOUT_PROBES;
+use crate::context::peer::{Peer, PeerId};
+use crate::member::Name;
+use crate::membership::Members;
+use crate::membership::table::record::Record;
+use crate::reconcile::Request;
+use crate::wire::message::Topic;
+
+impl RepairHandler<'_> {
+    /// Gives up the old gaps in the events whose sender is gone, or is the peer that has just `answered` a request for them.
+    pub(crate) fn give_up_gaps(&mut self, answered: Option<PeerId>) {
+        if self.repair.may_give_up_gaps(self.cx) {
+            let timeout = self.gap_timeout();
+            let may_have = |name: &Name| {
+                live_sender(name, self.members).is_some_and(|it| Some(it.profile.id) != answered)
+                    && *name != self.cx.name
+            };
+            self.events.log.expire(timeout, may_have, self.cx.now);
+        }
+    }
+
+    /// Asks a peer for the gaps that retransmission has not closed, and gives up the old ones in the state.
+    pub(crate) fn request_gaps(&mut self) {
+        let (age, timeout, now) = (self.cx.gap_delay(), self.gap_timeout(), self.cx.now);
+        let events = self.events.log.gaps(age, now);
+        let states = self.states.gaps(age, timeout, self.members, now);
+        for (topic, gaps) in [(Topic::Events, events), (Topic::State, states)] {
+            if !gaps.is_empty()
+                && !self.repair.fetches.may_close_gaps(topic, self.cx)
+                && let Some(peer) = self.peer_for_gaps(topic)
+            {
+                self.send_request(&peer, topic, Request::listing(gaps), 0);
+            }
+        }
+        if self.states.has_gaps() {
+            self.cx.watch_gaps();
+        }
+    }
+
+    fn gap_timeout(&self) -> Duration {
+        self.cx.time_of_probes(GAP_TIMEOUT_PROBES)
+    }
+
+    fn peer_for_gaps(&mut self, topic: Topic) -> Option<Peer> {
+        if topic == Topic::Events
+            && let Some(sender) = self.overdue_sender()
+        {
+            Some(sender)
+        } else if self.repair.is_receiving_backlog(topic, self.cx) {
+            self.random_neighbour()
+        } else if self.repair.spares_far_links(self.cx) {
+            self.random_peer_in_site()
+        } else {
+            self.random_repair_peer()
+        }
+    }
+
+    /// Returns a member on whose answer it depends whether a gap is given up. Other peers get their turns, because that
+    /// member may be sick.
+    fn overdue_sender(&mut self) -> Option<Peer> {
+        let senders = self
+            .events
+            .log
+            .overdue_senders(self.gap_timeout(), self.cx.now);
+        if senders.is_empty() || !self.repair.may_give_up_gaps(self.cx) {
+            return None;
+        }
+        let turn = self.rng.next_u64() % (2 * senders.len() as u64);
+        self.repair_peer(live_sender(senders.get(turn as usize)?, self.members))
+    }
+
+    fn random_neighbour(&mut self) -> Option<Peer> {
+        let mut neighbours = self.neighbours();
+        let index = self.rng.next_u64().checked_rem(neighbours.len() as u64)?;
+        Some(neighbours.swap_remove(index as usize))
+    }
+}
+
+/// Returns the sender of some events, if it can still be asked for them.
+fn live_sender<'a>(name: &Name, members: &'a Members) -> Option<&'a Record> {
+    let record = members.named(name.into());
+    record.filter(|record| record.state().is_live() && record.profile.tree)
+}
