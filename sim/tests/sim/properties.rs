@@ -38,7 +38,7 @@ const NETWORKS: [&str; 4] = [
     "network.latency = '1ms'",
     "network.regions = { nodes = [3, 5], distances = [['0ms', '100ms'], ['100ms', '0ms']] }",
     "network.latency = '20ms'",
-    "network.loss = 0.7\nconfig = { lifeguard_suspicion = false, suspicion_mult = 1 }",
+    "network.loss = 0.8\nconfig = { lifeguard_suspicion = false, suspicion_mult = 1 }",
 ];
 
 const FAULTS: [&str; 6] = [
@@ -212,12 +212,10 @@ fn a_negligible_fault_changes_no_verdict_that_was_clear() {
         seen.insert((case.key, verdict));
         for _ in 0..3 {
             let more = case.with_faults(&(case.faults.clone() + pick(&mut rng, &NEGLIGIBLE)));
-            let found = more.verdict(step, seed);
-            // The fault shifts the random draws, so it is not to blame for a verdict that other seeds give without it.
-            let is_chance = || (1..=32).any(|offset| case.verdict(step, seed + offset) == found);
-            assert!(
-                found == verdict || is_chance(),
-                "{found:?} instead of {verdict:?} in step {step} of {more:#?}"
+            assert_eq!(
+                more.verdict(step, seed),
+                verdict,
+                "step {step} of {more:#?}"
             );
         }
     }
