@@ -3,6 +3,8 @@
 //! Each name is written without the prefix that it shares with the previous one, after a varint: the
 //! length of that rest, and from bit 9 on the XOR of both names' lengths. Names in a cluster are similar,
 //! so a sorted batch takes about seven bytes per verdict.
+//!
+//! The leads of the verdicts are a second list, of two bytes each, because older versions cannot skip a field of an update.
 
 use alloc::vec::Vec;
 
@@ -10,6 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::intent::Intent;
 use crate::member::Profile;
+use crate::membership::suspicion::are_few;
+use crate::membership::suspicion::tolerance::Lead;
 use crate::wire::message::{Alive, RawName};
 use crate::wire::native::take_alive;
 
@@ -70,6 +74,7 @@ pub(crate) fn fingerprint(profile: &Profile, incarnation: u32) -> [u8; 2] {
 #[derive(Debug, Default)]
 pub(crate) struct Encoder<'a> {
     pub(crate) bytes: Vec<u8>,
+    leads: Vec<Lead>,
     previous: &'a [u8],
 }
 
@@ -80,6 +85,17 @@ impl<'a> Encoder<'a> {
         self.bytes.extend_from_slice(rest);
         self.append(&update);
         self.previous = name;
+    }
+
+    /// States the lead of the verdict that is pushed next.
+    pub(crate) fn push_lead(&mut self, lead: Lead) {
+        self.leads.push(lead);
+    }
+
+    /// Returns the list of leads, unless it is empty. An outage has none either, because they would add a quarter to its batches.
+    pub(crate) fn leads(&self) -> Option<Vec<u8>> {
+        let bytes = self.leads.iter().flat_map(|lead| lead.0.to_le_bytes());
+        (!self.leads.is_empty() && are_few(self.leads.len())).then(|| bytes.collect())
     }
 
     fn append(&mut self, value: &impl Serialize) {
@@ -104,6 +120,15 @@ pub(crate) fn decode<'a>(bytes: &mut &'a [u8], name: &mut Vec<u8>) -> Option<Upd
     *bytes = input;
     Suffix { shared, rest }.apply_to(name);
     Some(update)
+}
+
+/// Reads the lead of the next verdict.
+pub(crate) const fn take_lead(leads: &mut &[u8]) -> Lead {
+    let Some((lead, rest)) = leads.split_first_chunk() else {
+        return Lead::UNSTATED;
+    };
+    *leads = rest;
+    Lead(u16::from_le_bytes(*lead))
 }
 
 /// Reads an update. Those that come by the thousand are read by hand, without serde's layers.

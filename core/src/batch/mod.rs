@@ -134,7 +134,12 @@ impl Batcher {
         if !uses_batches(members, cx) || members.is_verifying(verdict) {
             return;
         }
-        self.push(verdict.slot, Changes::VERDICT, Source::Local, cx);
+        self.push(
+            verdict.slot,
+            Changes::verdict(verdict.lead),
+            Source::Local,
+            cx,
+        );
         // A node in poor health may be the one in trouble. It waits until the verdict comes back, or else for
         // Lifeguard's longer timeout.
         if health == 0 {

@@ -6,15 +6,14 @@ use alloc::vec::Vec;
 
 use serf_derive::Saved;
 
-use super::queue::{self, Queue};
+use super::queue;
 use super::unsent::Unsent;
-use super::write::{Audience, encode};
+use super::write::{Audience, Encoded, encode};
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
 use crate::context::peer::Peer;
 use crate::membership::Members;
 use crate::membership::suspicion::accuser::Accuser;
-use crate::wire::message::{Batch, Payload};
 
 /// The new members to which a root sends a batch directly. If there are more, they use repair.
 const MAX_ARRIVALS: usize = 256;
@@ -43,7 +42,7 @@ impl Publisher {
         if let Some(queue) = self.unsent.take_turn(members, cx) {
             let encoded = encode(queue, Audience::Cluster, members, cx);
             if !encoded.updates.is_empty() {
-                broadcast(&encoded.bytes, &encoded.updates, members, tree, cx);
+                broadcast(&encoded, members, tree, cx);
                 count = Some(encoded.updates.len());
             }
         }
@@ -52,13 +51,10 @@ impl Publisher {
     }
 }
 
-fn broadcast(bytes: &[u8], updates: &Queue, members: &Members, tree: &mut Broadcast, cx: &mut Cx) {
+fn broadcast(encoded: &Encoded, members: &Members, tree: &mut Broadcast, cx: &mut Cx) {
     let name = cx.name.clone();
-    let payload = Payload::Batch(Batch {
-        from: (&name).into(),
-        sent: Some(ticks(cx)),
-        updates: bytes,
-    });
+    let payload = encoded.payload(&name, Some(ticks(cx)));
+    let updates = &encoded.updates;
     let arrivals = updates.iter().filter(|(_, changes)| changes.arrival);
     let arrivals = arrivals.filter_map(|(slot, changes)| Some((members.get(*slot)?, changes)));
     let mut excluded = Vec::from_iter(arrivals.clone().map(|(record, _)| record.profile.id));

@@ -9,6 +9,7 @@ use super::codec::Update;
 use crate::member::Slot;
 use crate::membership::Change;
 use crate::membership::suspicion::accuser::Accuser;
+use crate::membership::suspicion::tolerance::Lead;
 use crate::membership::table::record::{Record, State};
 use crate::sorted::SortedMap;
 
@@ -26,7 +27,7 @@ pub(crate) struct Changes {
     /// A peer lists it as dead.
     pub(super) notice: bool,
     /// It is a suspect whose time is up.
-    pub(super) verdict: bool,
+    pub(super) verdict: Option<Lead>,
     /// It has become live, so most nodes cannot route a batch through it yet.
     pub(super) arrival: bool,
     /// The update concerns a suspicion or its outcome. Joins and leaves may wait for longer.
@@ -39,7 +40,7 @@ impl Changes {
         profile: false,
         intent: false,
         notice: false,
-        verdict: false,
+        verdict: None,
         arrival: false,
         is_urgent: false,
     };
@@ -66,11 +67,13 @@ impl Changes {
         ..Self::NONE
     };
 
-    pub(crate) const VERDICT: Self = Self {
-        verdict: true,
-        is_urgent: true,
-        ..Self::NONE
-    };
+    pub(super) const fn verdict(lead: Lead) -> Self {
+        Self {
+            verdict: Some(lead),
+            is_urgent: true,
+            ..Self::NONE
+        }
+    }
 
     /// Describes a change of the member in `slot`, which `by` has caused.
     pub(crate) fn of(change: &Change, slot: Slot, by: Accuser) -> Self {
@@ -99,7 +102,8 @@ impl Changes {
     /// Adds later changes of the same member.
     pub(super) fn merge(&mut self, later: Self) {
         // A verdict is about one suspicion, which a change of state ends.
-        self.verdict = later.verdict || self.verdict && later.state.is_none();
+        let earlier = self.verdict.filter(|_| later.state.is_none());
+        self.verdict = later.verdict.or(earlier);
         self.state = later.state.or(self.state);
         self.profile |= later.profile;
         self.intent |= later.intent;
@@ -134,7 +138,7 @@ impl Changes {
         if (incarnation, state) >= (record.incarnation, record.state()) {
             *self = Self {
                 intent: self.intent,
-                verdict: self.verdict && state == State::Suspect,
+                verdict: self.verdict.filter(|_| state == State::Suspect),
                 is_urgent: self.is_urgent,
                 ..Self::NONE
             };
@@ -142,7 +146,11 @@ impl Changes {
     }
 
     pub(super) const fn is_empty(&self) -> bool {
-        self.state.is_none() && !self.profile && !self.intent && !self.notice && !self.verdict
+        self.state.is_none()
+            && !self.profile
+            && !self.intent
+            && !self.notice
+            && self.verdict.is_none()
     }
 }
 

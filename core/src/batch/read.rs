@@ -29,6 +29,8 @@ pub(crate) struct Reading<'a> {
     accuser: Accuser,
     pub(crate) source: Source,
     unread: &'a [u8],
+    /// The leads of the verdicts that are unread.
+    leads: &'a [u8],
     cursor: Cursor,
     updates: usize,
     notices: usize,
@@ -72,6 +74,7 @@ impl<'a> Reading<'a> {
                 Some(_) => Source::Cluster,
             },
             unread: batch.updates,
+            leads: batch.leads.unwrap_or_default(),
             cursor: Cursor::default(),
             updates: 0,
             notices: 0,
@@ -156,15 +159,21 @@ impl<'a> Reading<'a> {
                     _ => members.on_suspect(&accusation(incarnation, accuser), cx),
                 }
             }
-            (Update::Dead(incarnation, _), Some(slot))
-                if members.is_current(Verdict { slot, incarnation }) =>
-            {
-                self.on_verdict(Verdict { slot, incarnation }, batcher, members, cx);
-                Change::None
-            }
-            // The member is not a current suspect here, so treat the update like a gossiped dead message.
             (Update::Dead(incarnation, _), _) => {
-                members.on_dead(&accusation(incarnation, (&self.sender).into()), cx)
+                let lead = codec::take_lead(&mut self.leads);
+                let verdict = peer.map(|slot| Verdict {
+                    slot,
+                    incarnation,
+                    lead,
+                });
+                match verdict.filter(|it| members.is_current(*it)) {
+                    Some(verdict) => {
+                        self.on_verdict(verdict, batcher, members, cx);
+                        Change::None
+                    }
+                    // The member is not a current suspect here, so treat the update like a gossiped dead message.
+                    None => members.on_dead(&accusation(incarnation, (&self.sender).into()), cx),
+                }
             }
             (Update::Notice(incarnation), None) if slot == Some(cx.me) => {
                 members.on_suspect(&accusation(incarnation, name), cx)
@@ -200,7 +209,12 @@ impl<'a> Reading<'a> {
             if members.is_verifying(verdict) {
                 return;
             }
-            batcher.push(verdict.slot, Changes::VERDICT, Source::Report, cx);
+            batcher.push(
+                verdict.slot,
+                Changes::verdict(verdict.lead),
+                Source::Report,
+                cx,
+            );
         }
         self.verdicts.push(verdict);
     }

@@ -24,7 +24,6 @@ use crate::membership::Members;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::table::record::Record;
 use crate::time::Instant;
-use crate::wire::message::{Batch, Payload};
 
 /// The responsive roots that get a report. A root does not broadcast what it already knows, so if none of
 /// these does, the cluster has the update.
@@ -172,11 +171,7 @@ impl Reporter {
             return None;
         }
         let name = cx.name.clone();
-        let payload = Payload::Batch(Batch {
-            from: (&name).into(),
-            sent: None,
-            updates: &encoded.bytes,
-        });
+        let payload = encoded.payload(&name, None);
         tree.send(&Peer::member(root, cx), &payload, cx);
         self.be_patient(busy_time(encoded.updates.len()), cx);
 

@@ -1,15 +1,18 @@
 //! Turns queued changes into the updates of a report or a batch.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::codec::{Encoder, Suffix, Update, fingerprint};
 use super::pace::FULL_QUEUE;
 use super::queue::{Changes, Queue};
 use crate::context::Cx;
 use crate::intent::Intent;
+use crate::member::Name;
 use crate::membership::Members;
+use crate::membership::suspicion::tolerance::Lead;
 use crate::membership::table::record::{Record, State};
-use crate::wire::message::{Alive, RawName};
+use crate::wire::message::{Alive, Batch, Payload, RawName};
 
 /// A batch ends after this many bytes. The rest follows in the next one.
 const MAX_BATCH: usize = 256 << 10;
@@ -24,9 +27,22 @@ pub(super) enum Audience {
 /// The content of a report or a batch.
 #[derive(Debug)]
 pub(super) struct Encoded {
-    pub(super) bytes: Vec<u8>,
+    bytes: Vec<u8>,
+    leads: Option<Vec<u8>>,
     /// The changes that the bytes describe.
     pub(super) updates: Queue,
+}
+
+impl Encoded {
+    /// Returns the message. See [`Batch::sent`] for the time.
+    pub(super) fn payload<'a>(&'a self, from: &'a Name, sent: Option<u8>) -> Payload<'a> {
+        Payload::Batch(Batch {
+            from: from.into(),
+            sent,
+            updates: &self.bytes,
+            leads: self.leads.as_deref(),
+        })
+    }
 }
 
 /// Takes as many updates from a queue as fit, and encodes them in the order of their names.
@@ -57,6 +73,7 @@ pub(super) fn encode(queue: &mut Queue, audience: Audience, members: &Members, c
         }
     }
     Encoded {
+        leads: out.leads(),
         bytes: out.bytes,
         updates,
     }
@@ -89,7 +106,7 @@ fn write_member<'a>(
     let profile = || fingerprint(&record.profile, incarnation);
     let is_outage = members.table().count(State::Suspect) > FULL_QUEUE;
     let update = match (record.state(), changes.state) {
-        (State::Suspect | State::Dead, _) if changes.verdict => {
+        (State::Suspect | State::Dead, _) if changes.verdict.is_some() => {
             Update::Dead(incarnation, profile())
         }
         (State::Alive | State::Suspect, None) if changes.notice => Update::Notice(incarnation),
@@ -106,5 +123,9 @@ fn write_member<'a>(
         (State::Dead, Some(_)) => Update::Dead(incarnation, profile()),
         (State::Left, Some(_)) => Update::Left(incarnation),
     };
+    if matches!(update, Update::Dead(..)) {
+        let of_probe = Lead::after(Duration::ZERO, &cx.params);
+        out.push_lead(changes.verdict.unwrap_or(of_probe));
+    }
     out.push(name, update);
 }

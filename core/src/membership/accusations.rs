@@ -162,10 +162,7 @@ impl Members {
             Some(false) => return Change::None,
             Some(true) => {}
             // The suspicion came in a batch, and has no timer here yet.
-            None => {
-                let age = age.max(self.table.age(slot, cx.now));
-                self.time_suspicion(slot, by, age, cx);
-            }
+            None => self.time_suspicion(slot, by, age, cx),
         }
         self.watch_suspicions(cx);
         Change::Confirmed { slot, by }
@@ -220,8 +217,7 @@ impl Members {
         {
             // A suspicion from a batch has no timer, and its verdict can be superseded before it is sent.
             if self.suspicions.get(slot).is_none() {
-                let age = self.table.age(slot, cx.now);
-                self.time_suspicion(slot, Accuser::member(cx.me), age, cx);
+                self.time_suspicion(slot, Accuser::member(cx.me), Duration::ZERO, cx);
             }
             self.suspicions
                 .update(slot, |it| it.hasten(&cx.params, cx.now));

@@ -79,9 +79,9 @@ impl Detector {
                     slot: overdue.slot,
                     seq: Some(overdue.seq),
                     refused: false,
-                    overdue_for: match overdue.acks {
-                        0 => members.overdue_time(cx),
-                        _ => Duration::ZERO,
+                    overdue_for: match overdue.acks == 0 && self.health() == 0 {
+                        true => members.overdue_time(cx),
+                        false => Duration::ZERO,
                     },
                 });
             }

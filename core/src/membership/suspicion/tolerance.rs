@@ -2,11 +2,17 @@
 //!
 //! A verdict or a dead message that comes early means either that the member refuses connections, or that its
 //! sender has a shorter timeout. Only the first may shorten this node's timeout, so it dials the member itself.
+//!
+//! The silence before a suspicion counts towards the timeout. Only the prober has seen it, so a verdict states it.
 
 use core::time::Duration;
 
+use serf_derive::Saved;
+
 use super::Suspicion;
 use super::pings::MAX_PINGS;
+use super::verdicts::Verdict;
+use crate::config::Config;
 use crate::context::Cx;
 use crate::member::{Name, Slot};
 use crate::membership::Members;
@@ -17,6 +23,21 @@ const LEAD_PROBES: u32 = 4;
 
 /// Probe intervals for which a refused connection counts.
 const REFUSAL_PROBES: u32 = 2;
+
+/// For how long a member had been silent when its suspicion began, in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+pub(crate) struct Lead(pub(crate) u16);
+
+impl Lead {
+    /// The lead of a verdict that states none. It counts as that of a prober with this node's settings.
+    pub(crate) const UNSTATED: Self = Self(u16::MAX);
+
+    /// Returns the lead of a failed probe, and of the `wait` that has followed it.
+    pub(crate) fn after(wait: Duration, config: &Config) -> Self {
+        let millis = (config.probe_interval + wait).as_millis();
+        u16::try_from(millis).map_or(Self::UNSTATED, Self)
+    }
+}
 
 impl Members {
     /// Returns the timeout of a suspicion that enough peers confirm.
@@ -30,11 +51,20 @@ impl Members {
         (cx.params.probe_interval * 9 / 4).min(self.shortest_suspicion(cx) / 3)
     }
 
-    /// Returns the age of a suspicion from which a verdict may end it. With the probe and the wait that precede
-    /// a suspicion, its member has then been silent for this node's own minimum timeout.
-    pub(super) fn regular_age(&self, cx: &Cx) -> Duration {
-        let lead = cx.params.probe_interval + self.overdue_time(cx);
+    /// Returns the age of a suspicion from which a verdict with this `lead` may end it. Its member has then been silent for
+    /// this node's own minimum timeout. No lead counts for more than this node's own probe and wait.
+    pub(super) fn regular_age(&self, lead: Lead, cx: &Cx) -> Duration {
+        let own = cx.params.probe_interval + self.overdue_time(cx);
+        let lead = match lead {
+            Lead::UNSTATED => own,
+            Lead(millis) => own.min(Duration::from_millis(millis.into())),
+        };
         self.shortest_suspicion(cx).saturating_sub(lead)
+    }
+
+    /// Returns `true` if a verdict comes before the [regular age](Self::regular_age) of its suspicion.
+    pub(super) fn is_early(&self, verdict: Verdict, cx: &Cx) -> bool {
+        self.table.age(verdict.slot, cx.now) < self.regular_age(verdict.lead, cx)
     }
 
     /// Returns `true` if a suspect refuses connections, and has had the time to restart.
@@ -55,7 +85,7 @@ impl Members {
     /// Returns `true` if only a refused connection can let a round that begins now end a suspicion.
     pub(crate) fn needs_refusal(&self, slot: Slot, cx: &Cx) -> bool {
         let is_early = |it: &Suspicion| cx.now < it.last_round(&cx.params);
-        self.table.age(slot, cx.now) < self.regular_age(cx)
+        self.table.age(slot, cx.now) < self.regular_age(Lead::UNSTATED, cx)
             || self.suspicions.get(slot).is_some_and(is_early)
     }
 
@@ -72,7 +102,7 @@ impl Members {
         let Some(slot) = self.table.find(member.into()) else {
             return;
         };
-        let verdict = self.verdict_on(slot);
+        let verdict = self.verdict_on(slot, Lead::UNSTATED);
         if self.is_current(verdict)
             && self.suspicions.get(slot).is_none()
             && self.may_fail_early(slot, cx)

@@ -15,6 +15,7 @@ use serf_derive::Saved;
 
 use super::accuser::Accuser;
 use super::round_time;
+use super::tolerance::Lead;
 use crate::context::Cx;
 use crate::event::Cause;
 use crate::member::{Name, Slot};
@@ -23,10 +24,18 @@ use crate::membership::{Change, Members};
 use crate::time::Instant;
 
 /// A suspect whose time is up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, Saved)]
 pub(crate) struct Verdict {
     pub(crate) slot: Slot,
     pub(crate) incarnation: u32,
+    pub(crate) lead: Lead,
+}
+
+impl Verdict {
+    /// Returns `true` if both are about the same suspicion.
+    const fn repeats(self, other: Self) -> bool {
+        self.slot == other.slot && self.incarnation == other.incarnation
+    }
 }
 
 /// The rounds in progress.
@@ -67,8 +76,6 @@ pub(crate) struct Verified {
 pub(crate) struct Terms {
     by: Name,
     accuser: Accuser,
-    /// A younger suspicion has been cut short, because of refused connections or by a node with other settings.
-    regular_age: Duration,
 }
 
 impl Rounds {
@@ -80,7 +87,7 @@ impl Rounds {
     /// Drops a verdict if it only waits.
     pub(super) fn drop_deferred(&mut self, verdict: Verdict) {
         for round in self.0.iter_mut().filter(|round| round.is_deferred) {
-            round.unpinged.retain(|it| *it != verdict);
+            round.unpinged.retain(|it| !it.repeats(verdict));
         }
     }
 
@@ -103,8 +110,9 @@ impl Members {
 
     /// Returns `true` if this node has already received a verdict, and is verifying it.
     pub(crate) fn is_verifying(&self, verdict: Verdict) -> bool {
-        let has = |it: &Round| it.pinged.contains(&verdict) || it.unpinged.contains(&verdict);
-        self.rounds.0.iter().any(has)
+        let rounds = self.rounds.0.iter();
+        let mut verdicts = rounds.flat_map(|it| it.pinged.iter().chain(&it.unpinged));
+        verdicts.any(|it| it.repeats(verdict))
     }
 
     /// Begins the last round for the verdicts that `by` has sent.
@@ -184,15 +192,13 @@ impl Members {
         self.defer_premature(&mut verdicts, &round.by, Phase::AfterRound, cx);
         self.table.warm_cache(verdicts.len());
         let accuser = self.unknown_names.accuser((&round.by).into(), &self.table);
-        let regular_age = self.regular_age(cx);
         // In an outage, no failure is isolated.
         if !self.are_among_few(&verdicts, cx) {
-            verdicts.retain(|it| self.table.age(it.slot, cx.now) >= regular_age);
+            verdicts.retain(|it| !self.is_early(*it, cx));
         }
         let terms = Terms {
             by: round.by,
             accuser: accuser.unwrap_or(Accuser::member(cx.me)),
-            regular_age,
         };
         Some(Verified { verdicts, terms })
     }
@@ -224,11 +230,12 @@ impl Members {
     /// Takes out the early verdicts that no refused connection explains, until this node's own minimum timeout has passed.
     /// Their sender has shorter settings, so the suspicion began early too, and a later verdict must not end it any sooner.
     fn defer_hasty(&mut self, verdicts: &mut Vec<Verdict>, by: &Name, phase: Phase, cx: &mut Cx) {
-        let (regular, shortest) = (self.regular_age(cx), self.shortest_suspicion(cx));
+        let shortest = self.shortest_suspicion(cx);
         let round = round_time(&cx.params);
         verdicts.retain(|&verdict| {
             let slot = verdict.slot;
             let age = self.table.age(slot, cx.now);
+            let regular = self.regular_age(verdict.lead, cx);
             let is_early = self.is_current(verdict)
                 && match phase {
                     // Only its round can show whether an isolated member refuses connections.
@@ -277,9 +284,10 @@ impl Members {
         if !self.is_current(verdict) {
             return Change::None;
         }
-        let Verdict { slot, incarnation } = verdict;
-        let is_early = self.table.age(slot, cx.now) < terms.regular_age;
-        if is_early && !self.may_fail_early(slot, cx) {
+        let Verdict {
+            slot, incarnation, ..
+        } = verdict;
+        if self.is_early(verdict, cx) && !self.may_fail_early(slot, cx) {
             return Change::None;
         }
         let cause = Cause::Declared {

@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use super::accuser::Accuser;
 use super::pings::MAX_PINGS;
+use super::tolerance::Lead;
 use super::verdicts::Verdict;
 use super::{Stage, Suspicion, are_few, round_time};
 use crate::context::Cx;
@@ -28,8 +29,14 @@ pub(crate) enum Expiry {
 }
 
 impl Members {
-    /// Starts the timer of a member that has been silent for `age`.
-    pub(crate) fn time_suspicion(&mut self, slot: Slot, by: Accuser, age: Duration, cx: &mut Cx) {
+    /// Starts the timer of a suspect, which has been `overdue` at this node for a time.
+    pub(crate) fn time_suspicion(
+        &mut self,
+        slot: Slot,
+        by: Accuser,
+        overdue: Duration,
+        cx: &mut Cx,
+    ) {
         let members = self.table.live();
         let others = members.saturating_sub(2);
         // Confirmations do not shorten a fixed timeout. Two show that the suspicion has spread, and peers with other
@@ -43,7 +50,7 @@ impl Members {
         let enough = cx.params.lifeguard.suspicion && others >= wanted as usize;
         let wanted = if enough { wanted } else { 0 };
         let mut suspicion = Suspicion::new(by, wanted, Scale::of(members), &cx.params, cx.now);
-        suspicion.backdate(age, &cx.params, cx.now);
+        suspicion.backdate(overdue, self.table.age(slot, cx.now), &cx.params, cx.now);
         if !self.is_among_few(slot, cx) {
             suspicion.enter(Stage::Waiting, suspicion.last_round(&cx.params).max(cx.now));
         }
@@ -61,13 +68,12 @@ impl Members {
             if !wanted.is_zero() && self.table.age(slot, cx.now) < wanted {
                 suspicion.defer_verdict(cx.now + cx.params.probe_timeout);
             }
+            let verdict = self.verdict_on(slot, suspicion.lead);
             let mut is_verdict = suspicion.take_verdict(cx.now);
             if !is_verdict && suspicion.wake() <= cx.now {
                 let next = self.next_stage(slot, &suspicion, cx);
                 let Some((stage, wake)) = next.or_else(|| self.defer(slot, &suspicion, cx)) else {
-                    let source = match suspicion.has_sent_verdict()
-                        || self.is_verifying(self.verdict_on(slot))
-                    {
+                    let source = match suspicion.has_sent_verdict() || self.is_verifying(verdict) {
                         true => Source::Cluster,
                         false => Source::Local,
                     };
@@ -81,16 +87,20 @@ impl Members {
             self.suspicions.update(slot, |it| *it = suspicion);
             if is_verdict {
                 self.watch_suspicions(cx);
-                return Some(Expiry::Verdict(self.verdict_on(slot)));
+                return Some(Expiry::Verdict(verdict));
             }
         }
         self.watch_suspicions(cx);
         None
     }
 
-    pub(super) fn verdict_on(&self, slot: Slot) -> Verdict {
+    pub(super) fn verdict_on(&self, slot: Slot, lead: Lead) -> Verdict {
         let incarnation = self.table.get(slot).map_or(0, |it| it.incarnation);
-        Verdict { slot, incarnation }
+        Verdict {
+            slot,
+            incarnation,
+            lead,
+        }
     }
 
     /// Returns the next stage and its end, or `None` if the member has failed.

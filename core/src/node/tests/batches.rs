@@ -70,10 +70,17 @@ pub(super) fn receive(cluster: &mut Cluster, node: usize, members: &[usize], upd
     for name in &names {
         encoder.push(name.as_bytes(), update);
     }
+    receive_encoded(cluster, node, &encoder);
+}
+
+/// Passes a batch to one node.
+pub(super) fn receive_encoded(cluster: &mut Cluster, node: usize, encoder: &Encoder<'_>) {
+    let leads = encoder.leads();
     let batch = Batch {
         from: "node-2".into(),
         sent: Some(0),
         updates: &encoder.bytes,
+        leads: leads.as_deref(),
     };
     cluster.nodes[node].cx.advance(cluster.now);
     cluster.nodes[node].on_batch(&batch, addr(0));

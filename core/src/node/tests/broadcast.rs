@@ -247,6 +247,7 @@ fn arbitrary_payloads_do_not_stop_a_node() {
                 from,
                 sent,
                 updates,
+                leads: payload.get(..round % 5),
             })
             .encode();
         }

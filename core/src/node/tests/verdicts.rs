@@ -1,10 +1,13 @@
 //! Suspicions and their verdicts in a cluster that is large enough for batches.
 
-use super::batches::{NODES, cluster, cluster_with, receive, roots, stop_probes, total};
+use super::batches::{
+    NODES, cluster, cluster_with, receive, receive_encoded, roots, stop_probes, total,
+};
 use super::*;
-use crate::batch::codec::Update;
+use crate::batch::codec::{Encoder, Update};
 use crate::context::timers::Timer;
 use crate::membership::Source;
+use crate::membership::suspicion::tolerance::Lead;
 
 const SUSPICION: Update<'_> = Update::SuspectOfRoot(1);
 const VERDICT: Update<'_> = Update::Dead(1, [0; 2]);
@@ -89,6 +92,26 @@ fn an_early_verdict_counts_only_for_an_isolated_member_that_refuses_connections(
         cluster.run(SECOND);
         assert_eq!(failed_at_node_0(&cluster), failed);
     }
+}
+
+#[test]
+fn each_verdict_counts_only_the_silence_that_its_prober_has_seen() {
+    let mut cluster = suspected(&[7, 8], WARNING);
+    let mut encoder = Encoder::default();
+    // The first is about no suspect, and must not pass its lead on.
+    for (name, millis) in [("node-6", 3_250), ("node-7", 600), ("node-8", 3_250)] {
+        encoder.push_lead(Lead(millis));
+        encoder.push(name.as_bytes(), VERDICT);
+    }
+    for member in [7, 8] {
+        silence(&mut cluster, member);
+        cluster.filtered.insert((0, member));
+    }
+    receive_encoded(&mut cluster, 0, &encoder);
+    cluster.run(2 * SECOND);
+    assert_eq!(failed_at_node_0(&cluster), [8]);
+    cluster.run(2 * SECOND);
+    assert_eq!(failed_at_node_0(&cluster), [7, 8]);
 }
 
 #[test]

@@ -156,6 +156,13 @@ pub(crate) struct Batch<'a> {
     pub(crate) sent: Option<u8>,
     #[serde(serialize_with = "crate::wire::native::field::bytes")]
     pub(crate) updates: &'a [u8],
+    /// For each verdict, how long its member had been silent before the suspicion. Versions before 0.1.6 omit and ignore this.
+    #[serde(
+        borrow,
+        deserialize_with = "trailing",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub(crate) leads: Option<&'a [u8]>,
 }
 
 impl<'a> Payload<'a> {
