@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use serf_derive::Saved;
 
@@ -71,8 +72,8 @@ pub(crate) struct SilentPeer {
 #[derive(Debug)]
 pub(super) struct Acked {
     pub(super) peer: PeerId,
-    pub(super) addr: SocketAddr,
     pub(super) position: u64,
+    pub(super) round_trip: Duration,
     pub(super) items: Vec<Item>,
     pub(super) begins_to_lag: bool,
 }
@@ -223,10 +224,11 @@ impl Links {
         } else {
             Seen::Nothing
         };
+        let round_trip = cx.now.since(sent);
         // The wait in a crowd says nothing about the path or the health of either end.
         let mut begins_to_lag = false;
         if !link.is_in_crowd {
-            let (from, round_trip) = (Place::of_link(&link.peer, cx), cx.now.since(sent));
+            let from = Place::of_link(&link.peer, cx);
             if seen == Seen::Timeout && excess >= TIMEOUT_MARGIN {
                 cx.on_queue(link.peer.dest.addr, round_trip);
             }
@@ -243,8 +245,8 @@ impl Links {
         schedule(link, cx);
         Some(Acked {
             peer,
-            addr: link.peer.dest.addr,
             position: link.peer.position,
+            round_trip,
             items,
             begins_to_lag,
         })

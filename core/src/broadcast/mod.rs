@@ -234,8 +234,9 @@ impl Broadcast {
         let Some(acked) = self.links.on_ack(ack.seq, cx) else {
             return false;
         };
-        if !is_direct && acked.items.iter().any(|item| item.is_forwarded) {
-            cx.on_detoured_child(acked.addr);
+        if !is_direct {
+            let is_of_child = acked.items.iter().any(|item| item.is_forwarded);
+            cx.on_detoured_ack(acked.round_trip, is_of_child);
         }
         // A prompt answer to this ping shows that the peer had only paused. It may have failed meanwhile, and left the ring.
         let find_failed = || {

@@ -43,6 +43,9 @@ impl Detector {
         let is_late = round_trip > cx.params.probe_timeout;
         if is_late {
             self.census.take_if(|census| !census.on_late_ack(slot));
+            if self.health() > cx.params.awareness_max / 2 {
+                cx.on_resumption();
+            }
         }
         let Some(record) = members
             .get(slot)

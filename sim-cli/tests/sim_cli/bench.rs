@@ -176,6 +176,13 @@ fn the_convergence_page_has_every_case_the_model_and_the_bound() {
 }
 
 #[test]
+fn sick_members_behind_a_firewall_delay_no_events_between_others() {
+    let args = "bench bystanders --nodes 60 --overlap --ailments lossy+firewall,starved+firewall";
+    let (code, table, errors) = command(directory().path(), args);
+    assert_eq!(code, Some(0), "{table}{errors}");
+}
+
+#[test]
 fn bench_bystanders_makes_members_sick_and_rejects_unknown_ailments() {
     let dir = directory();
     let run = |options: &str| {
@@ -197,7 +204,10 @@ fn bench_bystanders_makes_members_sick_and_rejects_unknown_ailments() {
     for (options, wanted) in [
         ("--ailments far+fat", "small-mtu"),
         ("--ailments far+slow+thin", "two joined by"),
-        ("--ailments far+jitter --overlap", "far+jitter: "),
+        (
+            "--ailments far+jitter --overlap",
+            "both ailments set the latency",
+        ),
         ("--sick-root", "10 nodes have none"),
     ] {
         let (code, _, errors) = run(options);

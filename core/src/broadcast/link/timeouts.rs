@@ -93,7 +93,8 @@ impl Link {
         }
         let position = self.peer.position;
         for mut item in lost.into_iter().rev() {
-            if item.attempts >= SILENT_TIMEOUTS {
+            // A timeout in a crowd is so long that the members behind the peer do not wait for a second one.
+            if item.attempts >= SILENT_TIMEOUTS || self.is_in_crowd {
                 reclaimed.extend(item.reclaim(position));
             }
             if item.attempts < MAX_ATTEMPTS {

@@ -46,6 +46,8 @@ pub(super) struct Ailing {
     immediate_at: Option<Instant>,
     /// When a timer has last been counted as overdue.
     overdue_at: Option<Instant>,
+    /// When a late ack has last shown that this node had been blocked.
+    resumed_at: Option<Instant>,
     /// The timeouts that members have asked for, including this node.
     declared: SortedMap<AddressKey, Allowance>,
     /// The delay that this node has last asked for, until it is time to ask again.
@@ -120,11 +122,31 @@ impl Cx {
         counts
     }
 
-    /// Notes that a child to which this node forwards has acknowledged on a detour. A node that needs one to nearly every
-    /// child forwards slowly, although its parent gets a prompt ack. The round trip may be the relay's, and does not count.
-    pub(crate) fn on_detoured_child(&mut self, from: SocketAddr) {
-        if self.allows_for_delays() && self.delays.ailing.latest.replace(from) != Some(from) {
-            self.delays.ailing.add(Duration::ZERO, DETOUR_PERCENT);
+    /// Notes an ack that has come on a detour. A node that needs one to nearly every child forwards slowly, although its parent
+    /// gets a prompt ack. The round trip may be the relay's, so it counts only if it is late and no direct ack has overtaken it.
+    pub(crate) fn on_detoured_ack(&mut self, round_trip: Duration, is_of_child: bool) {
+        let is_overtaken = self.now.since(self.delays.prompt_at) < round_trip;
+        let percent = match round_trip > self.params.probe_timeout && !is_overtaken {
+            true => 200,
+            false => DETOUR_PERCENT * u32::from(is_of_child),
+        };
+        if percent > 0 && self.allows_for_delays() {
+            self.delays.ailing.add(Duration::ZERO, percent);
+        }
+    }
+
+    /// Notes a late ack after many probes that no helper has answered either. This node has been blocked, and not its peers.
+    pub(crate) fn on_resumption(&mut self) {
+        if self.allows_for_delays() {
+            self.delays.ailing.resumed_at = Some(self.now);
+        }
+    }
+
+    /// Returns the lag that this node grants all of its suspects, because it has been blocked and may be so again.
+    pub(crate) fn own_lag(&self) -> Duration {
+        match self.is_recent(self.delays.ailing.resumed_at) {
+            true => self.params.probe_interval,
+            false => Duration::ZERO,
         }
     }
 
@@ -143,8 +165,7 @@ impl Cx {
     /// Returns `true` if this node is ailing because it does not get to run. Its ack is then no promise to forward in time.
     #[inline]
     pub(crate) fn is_starved(&self) -> bool {
-        let is_recent = |at| self.now.since(at) < self.params.probe_interval * PEER_MEMORY_PROBES;
-        self.delays.ailing.overdue_at.is_some_and(is_recent) && self.is_ailing(self.addr)
+        self.is_recent(self.delays.ailing.overdue_at) && self.is_ailing(self.addr)
     }
 
     /// Returns the timeout to ask a cluster of `members` for, if this node is ailing and has to declare that.

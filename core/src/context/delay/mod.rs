@@ -6,14 +6,13 @@
 //! - for a whole site, from the late acks of two of its members until a prompt ack of any;
 //! - for the other side of a partition that has just healed;
 //! - for the probes, suspicions and bursts towards every member, during an outage;
-//! - for suspects, just after several peers have become late;
 //! - for repair, and for the links and the searches towards silent peers, just after a peer has become late.
 //!
 //! The files are:
 //!
 //! - `records`: the late peers, and the sites
 //! - `ailing`: this node's own health, and what members declare of theirs
-//! - `network`: the last four of these cases
+//! - `network`: the last three of these cases
 //! - `warnings`: the delay that other nodes have measured
 //! - `relays`: the delay of an overloaded relay
 //! - `pings`: the times of pings, for acks that are no longer awaited
@@ -109,8 +108,6 @@ pub(crate) struct Delays {
     records: Records,
     /// When many members were last suspects at once.
     outage_at: Option<Instant>,
-    /// The delay of the peers that have just become late.
-    onset: SharedDelay,
     /// The delay of the latest acks that have waited although their senders were not known to be late.
     queue: Allowance,
     ailing: Ailing,
@@ -151,7 +148,6 @@ impl Cx {
         if is_late {
             self.counters.late_acks += 1;
             self.on_sign_of_load();
-            self.on_late_round_trip(from.addr, round_trip);
         }
         self.on_queue(from.addr, round_trip);
         let was_lagging = !self.peer_lag(from.addr).is_zero();
@@ -177,7 +173,6 @@ impl Cx {
         if !self.allows_for_delays() {
             return;
         }
-        self.on_late_round_trip(from.addr, round_trip);
         self.on_queue(from.addr, round_trip);
         if !self.is_sick(from) {
             let delay = self.delay_after(round_trip);
@@ -204,6 +199,12 @@ impl Cx {
     fn delay_after(&self, round_trip: Duration) -> Duration {
         let longest = self.params.probe_interval * MAX_LAG_PROBES;
         (round_trip * 2).clamp(self.params.probe_timeout, longest)
+    }
+
+    /// Returns `true` if something has happened, and a node still remembers it.
+    #[inline]
+    fn is_recent(&self, at: Option<Instant>) -> bool {
+        at.is_some_and(|at| self.now.since(at) < self.params.probe_interval * PEER_MEMORY_PROBES)
     }
 
     /// Returns `false` for plain SWIM, and for the model of HashiCorp's agent.

@@ -1,26 +1,24 @@
 //! The cases in which the late acks of some peers count for others, because they may share a link that has no tag.
 //!
 //! Only an outage or a healed partition lets them delay work for a member that answers. Otherwise they hold back
-//! repair, and what this node does about members that are silent.
+//! repair, and the retransmissions and searches for members that are silent.
 
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use super::PEER_MEMORY_PROBES;
 use super::allowance::memory_of;
 use crate::context::Cx;
 use crate::member::Profile;
 
-/// The longest delay that late peers pass on to silent ones. Queues seldom hold more, and a pause of two
-/// members must not delay the failure of a third for long.
-pub(super) const MAX_ONSET_LAG: Duration = Duration::from_secs(1);
+/// The longest delay that a late peer passes on to silent ones. Queues seldom hold more.
+pub(super) const MAX_QUEUE_DELAY: Duration = Duration::from_secs(1);
 
 impl Cx {
     /// Notes that an ack has waited, perhaps in a queue that other peers share. That of a peer which is known to be late
     /// or ailing is no news, so a sick member does not keep this up.
     pub(crate) fn on_queue(&mut self, peer: SocketAddr, round_trip: Duration) {
         if self.allows_for_delays() && self.peer_delay(peer).is_zero() {
-            let delay = self.delay_after(round_trip).min(MAX_ONSET_LAG);
+            let delay = self.delay_after(round_trip).min(MAX_QUEUE_DELAY);
             let memory = memory_of(delay, self.params.probe_interval);
             self.delays.queue.raise(delay, memory, self.now);
         }
@@ -39,21 +37,6 @@ impl Cx {
         let delay = self.queue_delay();
         let memory = memory_of(delay, self.params.probe_interval);
         !delay.is_zero() && !self.has_turn_within(memory, peer)
-    }
-
-    /// Notes a round trip beyond the probe timeout. That of a peer which is known to lag or is ailing is no news.
-    pub(super) fn on_late_round_trip(&mut self, peer: SocketAddr, round_trip: Duration) {
-        if !self.is_ailing(peer) && self.peer_lag(peer).is_zero() {
-            let (delay, interval) = (self.delay_after(round_trip), self.params.probe_interval);
-            self.delays.onset.on_late(peer, delay, self.now, interval);
-        }
-    }
-
-    /// Returns the lag of the peers that have just become late, if there are several. Their link may have filled, and
-    /// it is not known yet who else is behind it.
-    pub(crate) fn lag_of_onset(&self) -> Duration {
-        self.lag_at(self.delays.onset.allowance.at(self.now))
-            .min(MAX_ONSET_LAG)
     }
 
     /// Records an outage. During one, every member gets the delay that several peers have shown.
@@ -99,8 +82,7 @@ impl Cx {
 
     #[inline]
     pub(crate) fn is_in_outage(&self) -> bool {
-        let is_recent = |at| self.now.since(at) < self.params.probe_interval * PEER_MEMORY_PROBES;
-        self.delays.outage_at.is_some_and(is_recent)
+        self.is_recent(self.delays.outage_at)
     }
 
     /// Returns `true` while the backlog of a partition may fill a slow link. The first late ack would come after the

@@ -1,4 +1,4 @@
-use super::network::MAX_ONSET_LAG;
+use super::network::MAX_QUEUE_DELAY;
 use super::*;
 use crate::Config;
 
@@ -86,17 +86,13 @@ fn the_usual_round_trip_follows_a_distant_fifth_and_not_a_slow_tenth() {
 }
 
 #[test]
-fn peers_that_have_just_become_late_count_for_suspects_and_known_ones_do_not() {
-    let slow = [(place(0, 1), LATE), (place(0, 2), LATE)];
-    let mut cx = after(&[&slow[..], &[(place(0, 3), PROMPT)]].concat());
-    assert_eq!(cx.lag_of_onset(), MAX_ONSET_LAG);
-    for _ in 0..10 {
-        cx.now = cx.now + cx.params.probe_interval;
-        for (from, round_trip) in slow {
-            cx.on_round_trip(from, round_trip, Seen::Nothing);
-        }
-    }
-    assert_eq!(cx.lag_of_onset(), Duration::ZERO);
+fn a_node_gives_all_suspects_more_time_for_its_own_block_and_not_for_late_peers() {
+    let mut cx = after(&[(place(0, 1), LATE * 10), (place(0, 2), LATE * 10)]);
+    assert_eq!(cx.own_lag(), Duration::ZERO);
+    cx.on_resumption();
+    assert_eq!(cx.own_lag(), cx.params.probe_interval);
+    cx.now = cx.now + cx.params.probe_interval * PEER_MEMORY_PROBES;
+    assert_eq!(cx.own_lag(), Duration::ZERO);
 }
 
 #[test]
@@ -130,7 +126,7 @@ fn the_probes_of_ailing_members_do_not_raise_the_usual_round_trip() {
 fn a_late_ack_briefly_delays_the_work_for_silent_peers_unless_its_sender_is_known_to_be_sick() {
     let slow = place(0, 1);
     let mut cx = after(&[(slow, LATE), (place(0, 2), PROMPT)]);
-    assert_eq!(cx.queue_delay(), MAX_ONSET_LAG);
+    assert_eq!(cx.queue_delay(), MAX_QUEUE_DELAY);
     cx.now = cx.now + cx.params.probe_interval * 10;
     assert_eq!(cx.queue_delay(), Duration::ZERO);
 
@@ -177,17 +173,31 @@ fn a_node_is_ailing_if_nearly_all_of_its_children_need_a_detour_and_not_if_half_
     let declares_with_direct_one_in = |period: u8| {
         let mut cx = after(&[]);
         (1..200).any(|host| {
-            let child = place(0, host);
             if host % period == 0 {
-                cx.on_round_trip(child, PROMPT, Seen::Nothing);
+                cx.on_round_trip(place(0, host), PROMPT, Seen::Nothing);
             } else {
-                cx.on_detoured_child(child.addr);
+                cx.on_detoured_ack(PROMPT, true);
             }
             cx.take_declaration(100).is_some()
         })
     };
     assert!(declares_with_direct_one_in(20));
     assert!(!declares_with_direct_one_in(2));
+}
+
+#[test]
+fn late_acks_on_a_detour_make_a_node_ailing_unless_direct_ones_overtake_them() {
+    for is_overtaken in [false, true] {
+        let mut cx = after(&[]);
+        for host in 1..10 {
+            cx.now = cx.now + cx.params.probe_interval;
+            if is_overtaken {
+                cx.on_round_trip(place(0, host), PROMPT, Seen::Nothing);
+            }
+            cx.on_detoured_ack(LATE, false);
+        }
+        assert_eq!(cx.take_declaration(100).is_none(), is_overtaken);
+    }
 }
 
 #[test]

@@ -178,13 +178,13 @@ impl Members {
         (Stage::Pinged { isolated }, cx.now + cx.params.probe_timeout)
     }
 
-    /// Returns how long a suspect may need for its refutation, because of its lag or a relay. A full link also loses
+    /// Returns how long a suspect may need for its refutation, because of its lag, this node's own, or a relay. A full link also loses
     /// packets, so that covers several attempts. One that refuses connections has no answer in any queue.
     fn time_to_refute(&self, slot: Slot, cx: &Cx) -> Duration {
         if self.has_refused(slot, cx) {
             return Duration::ZERO;
         }
-        self.lag(slot, cx).max(cx.lag_of_onset()) * 4 + cx.time_at_relays()
+        self.lag(slot, cx).max(cx.own_lag()) * 4 + cx.time_at_relays()
     }
 
     /// Returns `true` if a suspect's refutation may still be in a queue. The pings of a verdict would keep that full.

@@ -71,6 +71,15 @@ fn ailments(case: &str) -> Result<Vec<Keys>, BadInput> {
     })
 }
 
+/// Returns the property of a link that two ailments both set, if any.
+fn shared_key(ailments: &[Keys]) -> Option<&'static str> {
+    let [Keys::Link(one), Keys::Link(other)] = *ailments else {
+        return None;
+    };
+    let [one, other] = [one, other].map(|keys| keys.split(' ').next());
+    one.filter(|_| one == other)
+}
+
 /// The part that each node has in a run.
 #[derive(Debug, Clone)]
 pub(super) struct Roles {
@@ -93,6 +102,11 @@ impl Roles {
         overlap: bool,
     ) -> Result<Self, BadInput> {
         let ailments = ailments(case)?;
+        if overlap && let Some(key) = shared_key(&ailments) {
+            return Err(BadInput(format!(
+                "{case}: both ailments set the {key} of a link, so they cannot overlap: leave out the case, or --overlap"
+            )));
+        }
         let group = |first: usize| (first..nodes).step_by(one_in);
         let mut first = Vec::from_iter(group(FIRST_SICK).chain(root));
         first.shared_sort();
