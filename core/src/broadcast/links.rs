@@ -230,7 +230,7 @@ impl Links {
         if !link.is_in_crowd {
             let from = Place::of_link(&link.peer, cx);
             if seen == Seen::Timeout && excess >= TIMEOUT_MARGIN {
-                cx.on_queue(link.peer.dest.addr, round_trip);
+                cx.on_queue(from, round_trip);
             }
             begins_to_lag = cx.on_round_trip(from, round_trip, seen);
         }

@@ -103,8 +103,10 @@ impl RepairHandler<'_> {
         let Some(topics) = self.compare(theirs, &move |members| members.get(slot)) else {
             return;
         };
+        let has_queue = |it: &Record| !self.cx.queue_delay(it.profile.position).is_zero();
+        let has_queue = self.members.get(slot).is_some_and(has_queue);
         for topic in topics {
-            let asks = !self.cx.queue_delay().is_zero()
+            let asks = has_queue
                 && round_trip <= queueing_limit(self.cx) / 2
                 && !sites::is_far(slot, self.members, self.cx);
             if !asks {

@@ -93,6 +93,33 @@ fn hasty_members_shorten_no_default_tolerance_in_a_large_cluster() {
 }
 
 #[test]
+fn a_verdict_that_a_hasty_member_has_held_back_shortens_no_default_tolerance() {
+    // The pauses are shorter than the tolerance, and their late acks make the members lag.
+    let text = "lasts = '40s'
+        cluster = { nodes = 60, joined = true }
+        expect.pairs = true
+        variant = [{ nodes = '10..22', detection_time = '2s' }]
+        [[fault]]
+        at = '5s'
+        for = '35s'
+        pause.nodes = [2, 27, 30, 48, 54]
+        recur = { every = '10s', lasts = '5600ms' }";
+    holds(text, 12);
+}
+
+#[test]
+fn a_prober_that_was_cut_off_shortens_no_tolerance_of_a_later_pause() {
+    let text = "lasts = '25s'
+        cluster = { nodes = 60, joined = true }
+        expect.pairs = true
+        fault = [
+            { at = '5s', for = '8s', partition.side = '0..8' },
+            { at = '11s', for = '6800ms', pause.nodes = '30..44' },
+        ]";
+    holds(text, 8);
+}
+
+#[test]
 fn a_slightly_shorter_suspicion_shortens_no_default_tolerance() {
     let text = "lasts = '20s'
         cluster = { nodes = 200, joined = true }

@@ -42,7 +42,7 @@ fn the_late_ack_of_another_peer_slows_the_polls_of_a_silent_link_and_not_its_byp
     let wait_after = |packets: &[u32]| {
         let mut cx = Cx::alone(Config::lan());
         let other = SocketAddr::from(([10, 0, 0, 3], 7946));
-        cx.on_queue(other, Duration::from_millis(300));
+        cx.on_queue(Place::untagged(other), Duration::from_millis(300));
         let link = link_after(packets, &mut cx);
         link.timeout_at(&cx).map(|at| at.since(cx.now).as_millis())
     };

@@ -56,7 +56,7 @@ impl Link {
             .max(cx.relay_backoff());
         // Its range has been taken back, so only the peer itself waits.
         if self.is_silent() {
-            least = least.max(cx.queue_delay());
+            least = least.max(cx.queue_delay(self.peer.position));
         }
         // Early copies from a whole crowd would overflow its queue.
         if self.is_in_crowd {

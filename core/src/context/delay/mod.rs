@@ -4,9 +4,9 @@
 //! ends that. Late acks count for other members only where they may share a link:
 //!
 //! - for a whole site, from the late acks of two of its members until a prompt ack of any;
+//! - for repair within a site, and for the links and the searches towards its silent members, just after one has become late;
 //! - for the other side of a partition that has just healed;
-//! - for the probes, suspicions and bursts towards every member, during an outage;
-//! - for repair, and for the links and the searches towards silent peers, just after a peer has become late.
+//! - for the probes, suspicions and bursts towards every member, during an outage.
 //!
 //! The files are:
 //!
@@ -72,6 +72,15 @@ pub(crate) struct Place {
 }
 
 impl Place {
+    #[cfg(test)]
+    pub(crate) const fn untagged(addr: SocketAddr) -> Self {
+        Self {
+            addr,
+            region: UNTAGGED,
+            is_across: false,
+        }
+    }
+
     /// Returns the place of a link's peer.
     #[inline]
     pub(crate) fn of_link(peer: &Peer, cx: &Cx) -> Self {
@@ -108,8 +117,6 @@ pub(crate) struct Delays {
     records: Records,
     /// When many members were last suspects at once.
     outage_at: Option<Instant>,
-    /// The delay of the latest acks that have waited although their senders were not known to be late.
-    queue: Allowance,
     ailing: Ailing,
     /// The delay of which this node or another has warned.
     warned: Allowance,
@@ -149,7 +156,7 @@ impl Cx {
             self.counters.late_acks += 1;
             self.on_sign_of_load();
         }
-        self.on_queue(from.addr, round_trip);
+        self.on_queue(from, round_trip);
         let was_lagging = !self.peer_lag(from.addr).is_zero();
         let delay = self.delay_after(round_trip);
         let usual = self.usual_round_trip(from);
@@ -173,7 +180,7 @@ impl Cx {
         if !self.allows_for_delays() {
             return;
         }
-        self.on_queue(from.addr, round_trip);
+        self.on_queue(from, round_trip);
         if !self.is_sick(from) {
             let delay = self.delay_after(round_trip);
             let usual = self.usual_round_trip(from);

@@ -3,38 +3,42 @@
 //! Only an outage or a healed partition lets them delay work for a member that answers. Otherwise they hold back
 //! repair, and the retransmissions and searches for members that are silent.
 
-use core::net::SocketAddr;
 use core::time::Duration;
 
+use super::Place;
 use super::allowance::memory_of;
 use crate::context::Cx;
-use crate::member::Profile;
+use crate::member::{Profile, region_at};
 
 /// The longest delay that a late peer passes on to silent ones. Queues seldom hold more.
 pub(super) const MAX_QUEUE_DELAY: Duration = Duration::from_secs(1);
 
 impl Cx {
-    /// Notes that an ack has waited, perhaps in a queue that other peers share. That of a peer which is known to be late
-    /// or ailing is no news, so a sick member does not keep this up.
-    pub(crate) fn on_queue(&mut self, peer: SocketAddr, round_trip: Duration) {
-        if self.allows_for_delays() && self.peer_delay(peer).is_zero() {
+    /// Notes that an ack has waited, perhaps in a queue that other members of its site share. That of a peer which is known to
+    /// be late or ailing is no news, so a sick member does not keep this up.
+    pub(crate) fn on_queue(&mut self, from: Place, round_trip: Duration) {
+        if self.allows_for_delays() && self.peer_delay(from.addr).is_zero() {
             let delay = self.delay_after(round_trip).min(MAX_QUEUE_DELAY);
-            let memory = memory_of(delay, self.params.probe_interval);
-            self.delays.queue.raise(delay, memory, self.now);
+            let (usual, interval) = (self.usual_round_trip(from), self.params.probe_interval);
+            self.delays
+                .records
+                .on_queue(from.region, delay, usual, self.now, interval);
         }
     }
 
-    /// Returns the delay of a queue that an ack has just met. The link and the search for a silent peer wait that long,
-    /// because it may be behind the same queue, which they would keep full.
+    /// Returns the delay of a queue that an ack from the site of the member at `position` has just met. The link and the
+    /// search for a silent peer wait that long, because it may be behind the same queue, which they would keep full.
     #[inline]
-    pub(crate) fn queue_delay(&self) -> Duration {
-        self.delays.queue.at(self.now)
+    pub(crate) fn queue_delay(&self, position: u64) -> Duration {
+        self.delays
+            .records
+            .queue_of_site(region_at(position), self.now)
     }
 
     /// Returns `true` if a peer whose checksum differs is to get no offer this time. While a queue holds data back, most
     /// checksums differ and their repairs would keep it full. So each node offers about one in the time that it is expected to last.
     pub(crate) fn spares_queue(&self, peer: &Profile) -> bool {
-        let delay = self.queue_delay();
+        let delay = self.queue_delay(peer.position);
         let memory = memory_of(delay, self.params.probe_interval);
         !delay.is_zero() && !self.has_turn_within(memory, peer)
     }

@@ -25,7 +25,10 @@ struct Site {
     /// The round trip that about one probe in nine exceeds.
     round_trip: Duration,
     /// The delay of its late peers since the last prompt ack from any of its members.
-    queue: SharedDelay,
+    delay: SharedDelay,
+    /// The delay of the latest acks that have waited although their senders were not known to be late. A prompt ack does
+    /// not end it, because only some members may be behind that queue.
+    queue: Allowance,
 }
 
 /// A peer whose last ack was late.
@@ -59,7 +62,13 @@ impl Records {
     #[inline]
     pub(super) fn of_site(&self, region: u16, now: Instant) -> Duration {
         self.site(region)
-            .map_or(Duration::ZERO, |site| site.queue.allowance.at(now))
+            .map_or(Duration::ZERO, |site| site.delay.allowance.at(now))
+    }
+
+    #[inline]
+    pub(super) fn queue_of_site(&self, region: u16, now: Instant) -> Duration {
+        self.site(region)
+            .map_or(Duration::ZERO, |site| site.queue.at(now))
     }
 
     pub(super) fn has_peers(&self) -> bool {
@@ -67,7 +76,7 @@ impl Records {
     }
 
     pub(super) fn of_slowest_site(&self, now: Instant) -> Duration {
-        let delays = self.sites.iter().map(|site| site.queue.allowance.at(now));
+        let delays = self.sites.iter().map(|site| site.delay.allowance.at(now));
         delays.max().unwrap_or_default()
     }
 
@@ -101,7 +110,8 @@ impl Records {
             self.sites.push(Site {
                 region,
                 round_trip,
-                queue: SharedDelay::default(),
+                delay: SharedDelay::default(),
+                queue: Allowance::default(),
             });
             self.sites.len() - 1
         });
@@ -162,10 +172,24 @@ impl Records {
         now: Instant,
         probe_interval: Duration,
     ) {
-        let queue = &mut self.site_mut(from.region, usual).queue;
-        queue.on_late(from.addr, delay, now, probe_interval);
+        let site = self.site_mut(from.region, usual);
+        site.delay.on_late(from.addr, delay, now, probe_interval);
         self.confirmed_at = now;
         self.derive_shared(now);
+    }
+
+    /// Notes that an ack from a site has met a queue of `delay`. A new record begins with the `usual` round trip.
+    #[cold]
+    pub(super) fn on_queue(
+        &mut self,
+        region: u16,
+        delay: Duration,
+        usual: Duration,
+        now: Instant,
+        probe_interval: Duration,
+    ) {
+        let memory = memory_of(delay, probe_interval);
+        self.site_mut(region, usual).queue.raise(delay, memory, now);
     }
 
     /// Notes a prompt ack: neither its peer nor the link to its site is slow. Returns `true` if the site seemed so.
@@ -173,8 +197,8 @@ impl Records {
     pub(super) fn on_prompt_ack(&mut self, from: Place, now: Instant) -> bool {
         let mut sites = self.sites.iter_mut();
         let site = sites.find(|site| site.region == from.region);
-        let queue = site.map(|site| core::mem::take(&mut site.queue));
-        let was_slow = queue.is_some_and(|queue| !queue.allowance.at(now).is_zero());
+        let delay = site.map(|site| core::mem::take(&mut site.delay));
+        let was_slow = delay.is_some_and(|delay| !delay.allowance.at(now).is_zero());
         if self.peers.remove(&from.addr.into()).is_some() || was_slow {
             self.derive_shared(now);
         }
@@ -215,7 +239,7 @@ impl Records {
                 second = peer;
             }
         }
-        let sites = self.sites.iter().map(|site| site.queue.allowance);
+        let sites = self.sites.iter().map(|site| site.delay.allowance);
         let shared = sites.chain([second]).max_by_key(|it| it.at(now));
         shared.unwrap_or_default()
     }

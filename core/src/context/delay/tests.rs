@@ -126,16 +126,23 @@ fn the_probes_of_ailing_members_do_not_raise_the_usual_round_trip() {
 fn a_late_ack_briefly_delays_the_work_for_silent_peers_unless_its_sender_is_known_to_be_sick() {
     let slow = place(0, 1);
     let mut cx = after(&[(slow, LATE), (place(0, 2), PROMPT)]);
-    assert_eq!(cx.queue_delay(), MAX_QUEUE_DELAY);
+    assert_eq!(cx.queue_delay(0), MAX_QUEUE_DELAY);
     cx.now = cx.now + cx.params.probe_interval * 10;
-    assert_eq!(cx.queue_delay(), Duration::ZERO);
+    assert_eq!(cx.queue_delay(0), Duration::ZERO);
 
     let ailing = place(0, 3);
     cx.on_declaration(ailing.addr, LATE / 3);
     for sick in [slow, ailing] {
         cx.on_round_trip(sick, LATE, Seen::Nothing);
     }
-    assert_eq!(cx.queue_delay(), Duration::ZERO);
+    assert_eq!(cx.queue_delay(0), Duration::ZERO);
+}
+
+#[test]
+fn a_queue_at_one_site_delays_no_work_for_another() {
+    let cx = after(&[(place(1, 1), LATE)]);
+    assert_eq!(cx.queue_delay(0), Duration::ZERO);
+    assert_eq!(cx.delays.records.queue_of_site(1, cx.now), MAX_QUEUE_DELAY);
 }
 
 #[test]

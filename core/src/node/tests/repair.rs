@@ -5,6 +5,7 @@ use alloc::string::ToString;
 
 use super::*;
 use crate::clock::LamportTime;
+use crate::context::delay::Place;
 use crate::context::outbox::Output;
 use crate::repair::RequestKind;
 use crate::wire::message::{ChainedEvent, Sender, Topic, UserEvent};
@@ -106,7 +107,7 @@ fn a_queue_towards_other_members_delays_no_repair_between_prompt_ones() {
         let mut cluster = Cluster::joined(size, Config::lan());
         cluster.leave_behind(behind);
         for node in &mut cluster.nodes {
-            node.cx.on_queue(addr(9), SECOND);
+            node.cx.on_queue(Place::untagged(addr(9)), SECOND);
         }
         cluster.run(SECOND + SECOND / 100);
         assert!(cluster.has_numbered(behind, 1), "node {behind}");

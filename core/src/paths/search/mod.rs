@@ -87,11 +87,12 @@ impl Paths {
         self.has_detours() || !self.backoff.is_active(cx)
     }
 
-    /// Returns how much longer the search for a peer waits. Without a sign of a partition, it allows for any recent queue.
+    /// Returns how much longer the search for a peer waits. Without a sign of a partition, it allows for a recent queue at its site.
     fn lag(&self, peer: Slot, members: &Members, cx: &Cx) -> Duration {
-        match self.is_partitioned() {
-            true => members.lag(peer, cx),
-            false => members.lag(peer, cx).max(cx.queue_delay()),
+        let lag = members.lag(peer, cx);
+        match members.get(peer).filter(|_| !self.is_partitioned()) {
+            Some(record) => lag.max(cx.queue_delay(record.profile.position)),
+            None => lag,
         }
     }
 
