@@ -1,6 +1,9 @@
 //! Sending this node's refutation straight to a peer that accuses it.
 //!
 //! Gossip spreads the refutation too, but under heavy loss it can miss the nodes that need it.
+//!
+//! A member that leaves just after a restart may not know the incarnation of its earlier run, which overrides its departure.
+//! It gets that announcement in the same way, and outbids it.
 
 use core::net::SocketAddr;
 
@@ -9,7 +12,8 @@ use serf_derive::Saved;
 use super::Detector;
 use crate::context::Cx;
 use crate::context::outbox::Output;
-use crate::membership::Members;
+use crate::membership::table::record::Record;
+use crate::membership::{Members, same_endpoint};
 use crate::time::Instant;
 use crate::wire::Wire;
 use crate::wire::message::Accusation;
@@ -27,7 +31,7 @@ pub(super) struct Replies {
 }
 
 impl Detector {
-    /// Replies to a suspect or dead message if it is about this node and has been refuted.
+    /// Replies to a suspect or dead message that a later announcement overrides, if it is about this node, or is its sender's departure.
     #[inline]
     pub(crate) fn reply_to_accuser(
         &mut self,
@@ -37,14 +41,23 @@ impl Detector {
         members: &Members,
         cx: &mut Cx,
     ) {
-        let incarnation = || members.get(cx.me).map_or(0, |own| own.incarnation);
-        if accusation.name != cx.name || accusation.incarnation >= incarnation() {
+        let is_at_sender = |it: &Record| same_endpoint(it.profile.addr, from);
+        let member = if accusation.name == cx.name {
+            Some(cx.me)
+        } else if accusation.name == accusation.from {
+            let slot = members.table().find(accusation.name);
+            slot.filter(|&slot| members.get(slot).is_some_and(is_at_sender))
+        } else {
+            None
+        };
+        let is_later = |it: &Record| it.incarnation > accusation.incarnation;
+        let Some(member) = member.filter(|&slot| members.get(slot).is_some_and(is_later)) else {
             return;
-        }
+        };
         let to = cx.answer_to(members, accusation.from, from, wire);
         if to.piggyback && self.replies.admit(from, cx) {
             cx.counters.corrections += 1;
-            cx.push(Output::Announcement { member: cx.me, to });
+            cx.push(Output::Announcement { member, to });
         }
     }
 }

@@ -60,6 +60,30 @@ fn a_departure_outbids_an_announcement_of_an_earlier_run() {
 }
 
 #[test]
+fn a_departure_outbids_an_earlier_run_of_which_only_its_receivers_know() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    let own = cluster.nodes[0].own_record().clone();
+    let earlier_run = Alive {
+        incarnation: 9,
+        ..own.alive()
+    };
+    for node in &mut cluster.nodes[1..] {
+        node.on_alive(&earlier_run, crate::membership::Source::Cluster);
+    }
+    batches::stop_probes(&mut cluster);
+    cluster.sever(0..1, 1..3);
+    cluster.run(5 * SECOND);
+    cluster.mend();
+    cluster.nodes[0].leave(cluster.now).unwrap();
+    cluster.run(3 * SECOND);
+    assert_eq!(cluster.completions(), [(0, true)]);
+    for n in 1..3 {
+        let member = cluster.nodes[n].member("node-0").unwrap();
+        assert_eq!((member.status(), member.incarnation()), (Status::Left, 10));
+    }
+}
+
+#[test]
 fn a_departure_outbids_a_suspicion_of_an_earlier_run() {
     let mut cluster = Cluster::joined(3, Config::lan());
     let suspicion = packet(&Message::Suspect(Accusation {
