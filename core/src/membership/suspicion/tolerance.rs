@@ -69,10 +69,13 @@ impl Members {
 
     /// Returns `true` if a suspect refuses connections, and has had the time to restart.
     pub(super) fn is_evidently_gone(&self, slot: Slot, cx: &Cx) -> bool {
-        let age = self.table.age(slot, cx.now);
-        let had_time_to_restart =
-            age + cx.params.probe_interval * LEAD_PROBES >= cx.params.refusal_timeout;
-        had_time_to_restart && self.has_refused(slot, cx)
+        self.time_to_restart(slot, cx).is_zero() && self.has_refused(slot, cx)
+    }
+
+    /// Returns how much longer a suspect that refuses connections gets to restart.
+    pub(super) fn time_to_restart(&self, slot: Slot, cx: &Cx) -> Duration {
+        let silence = self.table.age(slot, cx.now) + cx.params.probe_interval * LEAD_PROBES;
+        cx.params.refusal_timeout.saturating_sub(silence)
     }
 
     /// Returns `true` if a member has just refused a connection from this node.

@@ -227,8 +227,8 @@ impl Members {
         }
     }
 
-    /// Takes out the early verdicts that no refused connection explains, until this node's own minimum timeout has passed.
-    /// Their sender has shorter settings, so the suspicion began early too, and a later verdict must not end it any sooner.
+    /// Takes out the verdicts of senders with shorter settings, until this node's own minimum timeout has passed, or its
+    /// `refusal_timeout` if the member refuses connections.
     fn defer_hasty(&mut self, verdicts: &mut Vec<Verdict>, by: &Name, phase: Phase, cx: &mut Cx) {
         let shortest = self.shortest_suspicion(cx);
         let round = round_time(&cx.params);
@@ -242,9 +242,13 @@ impl Members {
                     Phase::BeforeRound => age + round < regular && !self.is_isolated(slot, cx),
                     Phase::AfterRound => age < regular,
                 };
-            let is_hasty = is_early && !self.has_refused(slot, cx);
+            let is_hasty = is_early && !self.is_evidently_gone(slot, cx);
             if is_hasty && !self.is_verifying(verdict) {
-                let wait = shortest.saturating_sub(age + round);
+                let regular_wait = shortest.saturating_sub(age + round);
+                let wait = match self.has_refused(slot, cx) {
+                    true => regular_wait.min(self.time_to_restart(slot, cx)),
+                    false => regular_wait,
+                };
                 self.defer_round(alloc::vec![verdict], by, wait, cx);
             }
             !is_hasty

@@ -95,6 +95,24 @@ fn an_early_verdict_counts_only_for_an_isolated_member_that_refuses_connections(
 }
 
 #[test]
+fn an_early_verdict_waits_for_a_longer_refusal_timeout_and_then_counts() {
+    let config = Config {
+        refusal_timeout: 6 * SECOND,
+        ..Config::lan()
+    };
+    let mut cluster = cluster_with(|n, it| *it = node(n, config.clone(), 1, it.cx.now));
+    stop_probes(&mut cluster);
+    silence(&mut cluster, 7);
+    cluster.refusing.insert((0, 7));
+    receive(&mut cluster, 0, &[7], SUSPICION);
+    receive(&mut cluster, 0, &[7], VERDICT);
+    cluster.run(2 * SECOND);
+    assert!(failed_at_node_0(&cluster).is_empty());
+    cluster.run(SECOND);
+    assert_eq!(failed_at_node_0(&cluster), [7]);
+}
+
+#[test]
 fn each_verdict_counts_only_the_silence_that_its_prober_has_seen() {
     let mut cluster = suspected(&[7, 8], WARNING);
     let mut encoder = Encoder::default();
