@@ -92,7 +92,7 @@ impl<'a> Encoder<'a> {
         self.leads.push(lead);
     }
 
-    /// Returns the list of leads, unless it is empty. An outage has none either, because they would add a quarter to its batches.
+    /// Returns the list of leads, unless it is empty. An outage has none either, because its verdicts need none.
     pub(crate) fn leads(&self) -> Option<Vec<u8>> {
         let bytes = self.leads.iter().flat_map(|lead| lead.0.to_le_bytes());
         (!self.leads.is_empty() && are_few(self.leads.len())).then(|| bytes.collect())

@@ -1,7 +1,6 @@
 //! Turns queued changes into the updates of a report or a batch.
 
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use super::codec::{Encoder, Suffix, Update, fingerprint};
 use super::pace::FULL_QUEUE;
@@ -124,8 +123,7 @@ fn write_member<'a>(
         (State::Left, Some(_)) => Update::Left(incarnation),
     };
     if matches!(update, Update::Dead(..)) {
-        let of_probe = Lead::after(Duration::ZERO, &cx.params);
-        out.push_lead(changes.verdict.unwrap_or(of_probe));
+        out.push_lead(changes.verdict.unwrap_or(Lead::NONE));
     }
     out.push(name, update);
 }

@@ -88,7 +88,7 @@ impl Suspicion {
             wake: now + early_round_delay(config),
             reported_dead: false,
             verdict_at: Some(now + verdict_delay(config, scale)),
-            lead: Lead::after(Duration::ZERO, config),
+            lead: Lead::NONE,
             deadline: now + timeout(0, wanted, suspicion_timeouts(config, scale)),
             scale,
             wanted,
@@ -117,8 +117,10 @@ impl Suspicion {
         config: &Config,
         now: Instant,
     ) {
+        if overdue > suspected {
+            self.lead = Lead::after(overdue - suspected, config);
+        }
         let by = overdue.max(suspected);
-        self.lead = Lead::after(by - suspected, config);
         self.verdict_at = self.verdict_at.map(|at| (at - by).max(now));
         self.shorten(by, config, now);
     }

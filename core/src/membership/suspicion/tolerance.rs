@@ -29,11 +29,14 @@ const REFUSAL_PROBES: u32 = 2;
 pub(crate) struct Lead(pub(crate) u16);
 
 impl Lead {
+    /// The lead of a suspicion whose timer has counted no silence before it.
+    pub(crate) const NONE: Self = Self(0);
+
     /// The lead of a verdict that states none. It counts as that of a prober with this node's settings.
     pub(crate) const UNSTATED: Self = Self(u16::MAX);
 
     /// Returns the lead of a failed probe, and of the `wait` that has followed it.
-    pub(crate) fn after(wait: Duration, config: &Config) -> Self {
+    pub(super) fn after(wait: Duration, config: &Config) -> Self {
         let millis = (config.probe_interval + wait).as_millis();
         u16::try_from(millis).map_or(Self::UNSTATED, Self)
     }

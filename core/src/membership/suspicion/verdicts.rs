@@ -119,7 +119,12 @@ impl Members {
     pub(crate) fn verify(&mut self, mut verdicts: Vec<Verdict>, by: Name, cx: &mut Cx) {
         // Members that flap are no sample for one that does not.
         let few = verdicts.extract_if(.., |verdict| self.is_among_few(verdict.slot, cx));
-        for verdicts in [few.collect(), verdicts] {
+        let few = few.collect();
+        // An outage delays suspicions, and drops early verdicts. Those get the longest lead, so that few are early.
+        for verdict in &mut verdicts {
+            verdict.lead = Lead::UNSTATED;
+        }
+        for verdicts in [few, verdicts] {
             self.verify_together(verdicts, by.clone(), cx);
         }
     }
