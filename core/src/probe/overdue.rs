@@ -2,7 +2,7 @@
 //!
 //! In a large cluster some member is always pausing. A suspicion and its refutation each cost a packet per
 //! node, so the prober first keeps pinging on its own. These pings carry no accusation, so a member that
-//! answers has nothing to refute. The wait counts towards the suspicion's timeout, and delays no failure.
+//! answers in time has nothing to refute. The wait counts towards the suspicion's timeout, and delays no failure.
 
 use core::time::Duration;
 
@@ -10,11 +10,13 @@ use serf_derive::Saved;
 
 use super::Detector;
 use crate::context::Cx;
+use crate::context::outbox::Output;
 use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::accusations::Silent;
 use crate::time::Instant;
+use crate::transport::UNAWAITED_SEQ;
 
 /// The pings that are spread over the wait.
 const PINGS: u32 = 4;
@@ -75,6 +77,13 @@ impl Detector {
                 continue;
             }
             if overdue.pings == PINGS {
+                // The tree may pass over a silent suspect. This ping waits in its socket if it has only paused.
+                cx.push(Output::Ping {
+                    seq: UNAWAITED_SEQ,
+                    target: record.profile.name.clone(),
+                    to: cx.dest(&record.profile),
+                    suspected: Some(record.incarnation),
+                });
                 return Some(Silent {
                     slot: overdue.slot,
                     seq: Some(overdue.seq),

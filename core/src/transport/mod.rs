@@ -34,8 +34,8 @@ use crate::rng::Rng;
 use crate::wire::label::Label;
 use crate::wire::memberlist::{Compressor, Unpacker};
 
-/// The sequence number of a ping for whose ack nothing waits. In a datagram it offers the primary key, and on a stream
-/// it tests whether a suspect refuses connections.
+/// The sequence number of a ping for whose ack nothing waits. In a datagram it offers the primary key or carries a
+/// suspicion, and on a stream it tests whether a suspect refuses connections.
 pub(crate) const UNAWAITED_SEQ: u32 = u32::MAX;
 
 /// The transport's state. Frequently used fields come first in memory.
