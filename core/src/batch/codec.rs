@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::intent::Intent;
 use crate::member::Profile;
-use crate::membership::suspicion::are_few;
 use crate::membership::suspicion::tolerance::Lead;
 use crate::wire::message::{Alive, RawName};
 use crate::wire::native::take_alive;
@@ -92,10 +91,10 @@ impl<'a> Encoder<'a> {
         self.leads.push(lead);
     }
 
-    /// Returns the list of leads, unless it is empty. An outage has none either, because its verdicts need none.
+    /// Returns the list of leads, unless it is empty.
     pub(crate) fn leads(&self) -> Option<Vec<u8>> {
         let bytes = self.leads.iter().flat_map(|lead| lead.0.to_le_bytes());
-        (!self.leads.is_empty() && are_few(self.leads.len())).then(|| bytes.collect())
+        (!self.leads.is_empty()).then(|| bytes.collect())
     }
 
     fn append(&mut self, value: &impl Serialize) {

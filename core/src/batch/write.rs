@@ -9,6 +9,7 @@ use crate::context::Cx;
 use crate::intent::Intent;
 use crate::member::Name;
 use crate::membership::Members;
+use crate::membership::suspicion::are_few;
 use crate::membership::suspicion::tolerance::Lead;
 use crate::membership::table::record::{Record, State};
 use crate::wire::message::{Alive, Batch, Payload, RawName};
@@ -71,8 +72,10 @@ pub(super) fn encode(queue: &mut Queue, audience: Audience, members: &Members, c
             updates.insert(slot, changes);
         }
     }
+    // An outage states no leads, so that all nodes treat its verdicts alike, however many suspects they have left by then.
+    let has_few_suspects = are_few(members.table().count(State::Suspect));
     Encoded {
-        leads: out.leads(),
+        leads: out.leads().filter(|_| has_few_suspects),
         bytes: out.bytes,
         updates,
     }
