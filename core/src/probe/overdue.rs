@@ -15,6 +15,8 @@ use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::accusations::Silent;
+use crate::membership::suspicion::are_few;
+use crate::membership::table::record::State;
 use crate::time::Instant;
 use crate::transport::UNAWAITED_SEQ;
 
@@ -84,11 +86,14 @@ impl Detector {
                     to: cx.dest(&record.profile),
                     suspected: Some(record.incarnation),
                 });
+                // A node in poor health may be the one that is cut off. In an outage, all nodes are in poor health.
+                let is_outage = !are_few(members.table().count(State::Suspect));
+                let counts = overdue.acks == 0 && (self.health() == 0 || is_outage);
                 return Some(Silent {
                     slot: overdue.slot,
                     seq: Some(overdue.seq),
                     refused: false,
-                    overdue_for: match overdue.acks == 0 && self.health() == 0 {
+                    overdue_for: match counts {
                         true => members.overdue_time(cx),
                         false => Duration::ZERO,
                     },

@@ -42,6 +42,27 @@ impl Lead {
     }
 }
 
+/// The silence that this node tolerates.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Tolerance {
+    /// The minimum timeout of a suspicion.
+    pub(super) shortest: Duration,
+    /// This node's own probe and wait. No lead counts for more.
+    longest_lead: Duration,
+}
+
+impl Tolerance {
+    /// Returns the age of a suspicion from which a verdict with this `lead` may end it. Its member has then been silent for
+    /// the minimum timeout.
+    pub(super) fn regular_age(self, lead: Lead) -> Duration {
+        let lead = match lead {
+            Lead::UNSTATED => self.longest_lead,
+            Lead(millis) => self.longest_lead.min(Duration::from_millis(millis.into())),
+        };
+        self.shortest.saturating_sub(lead)
+    }
+}
+
 impl Members {
     /// Returns the timeout of a suspicion that enough peers confirm.
     pub(super) fn shortest_suspicion(&self, cx: &Cx) -> Duration {
@@ -54,20 +75,17 @@ impl Members {
         (cx.params.probe_interval * 9 / 4).min(self.shortest_suspicion(cx) / 3)
     }
 
-    /// Returns the age of a suspicion from which a verdict with this `lead` may end it. Its member has then been silent for
-    /// this node's own minimum timeout. No lead counts for more than this node's own probe and wait.
-    pub(super) fn regular_age(&self, lead: Lead, cx: &Cx) -> Duration {
-        let own = cx.params.probe_interval + self.overdue_time(cx);
-        let lead = match lead {
-            Lead::UNSTATED => own,
-            Lead(millis) => own.min(Duration::from_millis(millis.into())),
-        };
-        self.shortest_suspicion(cx).saturating_sub(lead)
+    /// Returns what this node tolerates in a cluster of the current size. That takes a logarithm, so a round asks only once.
+    pub(super) fn tolerance(&self, cx: &Cx) -> Tolerance {
+        Tolerance {
+            shortest: self.shortest_suspicion(cx),
+            longest_lead: cx.params.probe_interval + self.overdue_time(cx),
+        }
     }
 
-    /// Returns `true` if a verdict comes before the [regular age](Self::regular_age) of its suspicion.
-    pub(super) fn is_early(&self, verdict: Verdict, cx: &Cx) -> bool {
-        self.table.age(verdict.slot, cx.now) < self.regular_age(verdict.lead, cx)
+    /// Returns `true` if a verdict comes before the [regular age](Tolerance::regular_age) of its suspicion.
+    pub(super) fn is_early(&self, verdict: Verdict, tolerance: Tolerance, cx: &Cx) -> bool {
+        self.table.age(verdict.slot, cx.now) < tolerance.regular_age(verdict.lead)
     }
 
     /// Returns `true` if a suspect refuses connections, and has had the time to restart.
@@ -91,7 +109,7 @@ impl Members {
     /// Returns `true` if only a refused connection can let a round that begins now end a suspicion.
     pub(crate) fn needs_refusal(&self, slot: Slot, cx: &Cx) -> bool {
         let is_early = |it: &Suspicion| cx.now < it.last_round(&cx.params);
-        self.table.age(slot, cx.now) < self.regular_age(Lead::UNSTATED, cx)
+        self.table.age(slot, cx.now) < self.tolerance(cx).regular_age(Lead::UNSTATED)
             || self.suspicions.get(slot).is_some_and(is_early)
     }
 

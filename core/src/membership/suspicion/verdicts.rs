@@ -15,7 +15,7 @@ use serf_derive::Saved;
 
 use super::accuser::Accuser;
 use super::round_time;
-use super::tolerance::Lead;
+use super::tolerance::{Lead, Tolerance};
 use crate::context::Cx;
 use crate::event::Cause;
 use crate::member::{Name, Slot};
@@ -76,6 +76,7 @@ pub(crate) struct Verified {
 pub(crate) struct Terms {
     by: Name,
     accuser: Accuser,
+    tolerance: Tolerance,
 }
 
 impl Rounds {
@@ -197,13 +198,15 @@ impl Members {
         self.defer_premature(&mut verdicts, &round.by, Phase::AfterRound, cx);
         self.table.warm_cache(verdicts.len());
         let accuser = self.unknown_names.accuser((&round.by).into(), &self.table);
+        let tolerance = self.tolerance(cx);
         // In an outage, no failure is isolated.
         if !self.are_among_few(&verdicts, cx) {
-            verdicts.retain(|it| !self.is_early(*it, cx));
+            verdicts.retain(|it| !self.is_early(*it, tolerance, cx));
         }
         let terms = Terms {
             by: round.by,
             accuser: accuser.unwrap_or(Accuser::member(cx.me)),
+            tolerance,
         };
         Some(Verified { verdicts, terms })
     }
@@ -235,12 +238,12 @@ impl Members {
     /// Takes out the verdicts of senders with shorter settings, until this node's own minimum timeout has passed, or its
     /// `refusal_timeout` if the member refuses connections.
     fn defer_hasty(&mut self, verdicts: &mut Vec<Verdict>, by: &Name, phase: Phase, cx: &mut Cx) {
-        let shortest = self.shortest_suspicion(cx);
+        let tolerance = self.tolerance(cx);
         let round = round_time(&cx.params);
         verdicts.retain(|&verdict| {
             let slot = verdict.slot;
             let age = self.table.age(slot, cx.now);
-            let regular = self.regular_age(verdict.lead, cx);
+            let regular = tolerance.regular_age(verdict.lead);
             let is_early = self.is_current(verdict)
                 && match phase {
                     // Only its round can show whether an isolated member refuses connections.
@@ -249,7 +252,7 @@ impl Members {
                 };
             let is_hasty = is_early && !self.is_evidently_gone(slot, cx);
             if is_hasty && !self.is_verifying(verdict) {
-                let regular_wait = shortest.saturating_sub(age + round);
+                let regular_wait = tolerance.shortest.saturating_sub(age + round);
                 let wait = match self.has_refused(slot, cx) {
                     true => regular_wait.min(self.time_to_restart(slot, cx)),
                     false => regular_wait,
@@ -296,7 +299,7 @@ impl Members {
         let Verdict {
             slot, incarnation, ..
         } = verdict;
-        if self.is_early(verdict, cx) && !self.may_fail_early(slot, cx) {
+        if self.is_early(verdict, terms.tolerance, cx) && !self.may_fail_early(slot, cx) {
             return Change::None;
         }
         let cause = Cause::Declared {
