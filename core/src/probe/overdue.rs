@@ -2,7 +2,8 @@
 //!
 //! In a large cluster some member is always pausing. A suspicion and its refutation each cost a packet per
 //! node, so the prober first keeps pinging on its own. These pings carry no accusation, so a member that
-//! answers in time has nothing to refute. The wait counts towards the suspicion's timeout, and delays no failure.
+//! answers in time has nothing to refute. The wait counts towards the suspicion's timeout, unless the member
+//! has answered a ping or the prober may be the one that is cut off.
 
 use core::time::Duration;
 
