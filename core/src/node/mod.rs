@@ -9,8 +9,8 @@
 //! - this file: creating a node, and lending its parts
 //! - the public API: `lifecycle` joins and leaves, `messages` sends, `commands` changes what the node holds, and `view`
 //!   reads it; `journal` records and replays, and `simulation` serves the simulator
-//! - the dispatch: `receive` of datagrams, `streams` of streams, `replication` of the payloads of links, `tick` of
-//!   timers, and `output` of pending outputs
+//! - the dispatch: `receive` of datagrams, `pings` of pings and acks, `streams` of streams, `replication` of the
+//!   payloads of links, `tick` of timers, and `output` of pending outputs
 //! - the inputs that reach many parts: `members` for a member's update, and `merge` for a peer's state
 
 mod commands;
@@ -20,6 +20,7 @@ mod members;
 mod merge;
 mod messages;
 mod output;
+mod pings;
 mod receive;
 mod replication;
 mod simulation;

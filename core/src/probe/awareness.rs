@@ -4,6 +4,10 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
+use super::Detector;
+use crate::context::Cx;
+use crate::event::Event;
+
 /// The local health multiplier. Zero is healthy, and each failure that may be local raises it.
 #[derive(Debug, Clone, Copy, Saved)]
 pub(crate) struct Awareness {
@@ -35,6 +39,35 @@ impl Awareness {
         match self.score {
             0 => duration,
             score => duration.saturating_mul(u32::from(score) + 1),
+        }
+    }
+}
+
+impl Detector {
+    pub(crate) const fn health(&self) -> u8 {
+        self.awareness.score()
+    }
+
+    /// Adds `delta` to the health score. Higher is worse.
+    #[inline(always)]
+    pub(crate) fn adjust_health(&mut self, delta: i32, cx: &mut Cx) {
+        if self.awareness.apply(delta) {
+            self.health_changed(cx);
+        }
+    }
+
+    #[cold]
+    fn health_changed(&self, cx: &mut Cx) {
+        let score = self.awareness.score();
+        cx.event(Event::HealthChanged { score });
+    }
+
+    /// Scales a timeout by the health score.
+    #[inline]
+    pub(super) fn scaled(&self, duration: Duration, cx: &Cx) -> Duration {
+        match cx.params.lifeguard.probe {
+            true => self.awareness.scale(duration),
+            false => duration,
         }
     }
 }

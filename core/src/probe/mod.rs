@@ -372,31 +372,4 @@ impl Detector {
         let Probe { slot, sent, .. } = probe;
         Acked::Direct { slot, sent }
     }
-
-    pub(crate) const fn health(&self) -> u8 {
-        self.awareness.score()
-    }
-
-    /// Adds `delta` to the health score. Higher is worse.
-    #[inline(always)]
-    pub(crate) fn adjust_health(&mut self, delta: i32, cx: &mut Cx) {
-        if self.awareness.apply(delta) {
-            self.health_changed(cx);
-        }
-    }
-
-    #[cold]
-    fn health_changed(&self, cx: &mut Cx) {
-        let score = self.awareness.score();
-        cx.event(Event::HealthChanged { score });
-    }
-
-    /// Scales a timeout by the health score.
-    #[inline]
-    fn scaled(&self, duration: Duration, cx: &Cx) -> Duration {
-        match cx.params.lifeguard.probe {
-            true => self.awareness.scale(duration),
-            false => duration,
-        }
-    }
 }
