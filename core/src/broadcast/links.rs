@@ -76,6 +76,8 @@ pub(super) struct Acked {
     pub(super) round_trip: Duration,
     pub(super) items: Vec<Item>,
     pub(super) begins_to_lag: bool,
+    /// Whether this node is forwarding to the peer. The ack may be that of a poll, on a path that passes nothing larger.
+    pub(super) is_of_child: bool,
 }
 
 /// A packet that a link wants sent.
@@ -234,6 +236,7 @@ impl Links {
             }
             begins_to_lag = cx.on_round_trip(from, round_trip, seen);
         }
+        let is_of_child = link.items().next().is_some_and(|item| item.is_forwarded);
         let items = link.on_ack(seq, flight, cx);
         if link.idle_since().is_some() {
             self.active.remove(&peer);
@@ -249,6 +252,7 @@ impl Links {
             round_trip,
             items,
             begins_to_lag,
+            is_of_child,
         })
     }
 

@@ -202,14 +202,14 @@ impl Broadcast {
         // Each batch changes the ring, and a leaf should not sort it again just to find no children.
         let is_leaf =
             received.members == 0 && Payload::decode(payload).is_some_and(|it| it.is_batch());
-        // A parent takes back a range that the ack does not cover. It may have missed the declaration of a starved node.
-        if span == 0 || is_leaf || cx.is_starved() || payload.len() > largest_piece(cx) {
+        // A parent takes back a range that the ack does not cover.
+        if span == 0 || is_leaf || payload.len() > largest_piece(cx) {
             return 0;
         }
         let ring = self.ring.view(members.table());
         let after = members.own(cx).profile.position;
         let sector = Sector { after, span };
-        if tree::is_far_from(sector, ring, cx) {
+        if tree::is_far_from(sector, ring, &self.links, cx) {
             return 0;
         }
         let known = ring.members(sector).len();
@@ -235,8 +235,7 @@ impl Broadcast {
             return false;
         };
         if !is_direct {
-            let is_of_child = acked.items.iter().any(|item| item.is_forwarded);
-            cx.on_detoured_ack(acked.round_trip, is_of_child);
+            cx.on_detoured_ack(acked.round_trip, acked.is_of_child);
         }
         // A prompt answer to this ping shows that the peer had only paused. It may have failed meanwhile, and left the ring.
         let find_failed = || {

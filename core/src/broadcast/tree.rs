@@ -15,7 +15,7 @@ use super::ring::{NEIGHBOURS, RingView, Sector};
 use crate::context::Cx;
 use crate::context::delay::TIMEOUT_MARGIN;
 use crate::context::peer::{Peer, PeerId};
-use crate::member::HOST_BITS;
+use crate::member::{HOST_BITS, Profile};
 use crate::membership::table::record::{Record, State};
 use crate::sorted::SortedMap;
 
@@ -120,19 +120,20 @@ fn has_just_returned(member: &Record, ring: RingView<'_>, cx: &Cx) -> bool {
         && ring.slot_of(&member.profile).is_some_and(has_returned)
 }
 
-/// Returns true if several of this node's children in a sector lag, and at least half of them. This node is then the one
-/// that is far from the others, or was until a moment ago, and its links are still slow.
-pub(super) fn is_far_from(sector: Sector, ring: RingView<'_>, cx: &Cx) -> bool {
-    if !cx.has_late_peers() {
+/// Returns true if this node would be slow to reach its children in a sector: at least half of them lag, or all have missed
+/// their last ack. This node is then the one that is far away or cut off, or was until a moment ago.
+pub(super) fn is_far_from(sector: Sector, ring: RingView<'_>, links: &Links, cx: &Cx) -> bool {
+    if !cx.has_late_peers() && !links.active().any(Link::has_timed_out) {
         return false;
     }
-    let (mut children, mut lagging) = (0, 0);
+    let (mut children, mut lagging, mut timed_out) = (0, 0, 0);
     for (members, _) in ring.split(sector) {
-        let addr = ring.get(members.start).profile.addr;
+        let Profile { addr, id, .. } = *ring.get(members.start).profile;
         children += 1;
         lagging += usize::from(!cx.is_ailing(addr) && !cx.peer_lag(addr).is_zero());
+        timed_out += usize::from(links.get(id).is_some_and(Link::has_timed_out));
     }
-    lagging > 1 && lagging * 2 >= children
+    (lagging > 1 && lagging * 2 >= children) || (timed_out > 1 && timed_out == children)
 }
 
 /// Returns true if one of its `successors` is a clearly better forwarder than `child`. Comparing neighbours

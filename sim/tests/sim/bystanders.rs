@@ -194,10 +194,27 @@ fn early_timeouts_do_not_fill_the_slow_link_to_a_small_site() {
 }
 
 #[test]
-fn a_starved_member_hands_back_the_range_of_a_parent_that_missed_its_declaration() {
+fn a_starved_member_delays_no_range_of_a_parent_that_missed_its_declaration() {
     let seed = 273;
     let report = Model::draw_with_sick_members(seed, None).run(seed);
     assert!(report.held(), "{report}");
+}
+
+#[test]
+fn a_member_whose_relay_passes_only_small_packets_forwards_for_no_others() {
+    let (walled, narrow) = ("11, 21, 31", "10, 12, 14, 16, 20, 22, 24, 30, 32, 34");
+    // The queries give these members the time to notice their state.
+    let text = format!(
+        "lasts = '45s'
+        cluster = {{ nodes = 40, joined = true }}
+        expect = {{ delivered_to_all_within = '1s', except = [{walled}, {narrow}] }}
+        work = [
+            {{ every = '300ms', until = '30s', query = {{ nodes = '0..10', payload = 400 }} }},
+            {{ every = '300ms', from = '30s', until = '40s', event = {{ nodes = '0..10', payload = 400 }} }},
+        ]
+        fault = [{{ firewall.side = [{walled}] }}, {{ link = {{ side = [{narrow}], mtu = 500 }} }}]"
+    );
+    holds(&text, 3);
 }
 
 /// Returns a scenario in which every third member is behind one link, and events are sent until the second `until`.

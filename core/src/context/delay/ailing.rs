@@ -162,12 +162,6 @@ impl Cx {
         self.declared_delay(member).is_some()
     }
 
-    /// Returns `true` if this node is ailing because it does not get to run. Its ack is then no promise to forward in time.
-    #[inline]
-    pub(crate) fn is_starved(&self) -> bool {
-        self.is_recent(self.delays.ailing.overdue_at) && self.is_ailing(self.addr)
-    }
-
     /// Returns the timeout to ask a cluster of `members` for, if this node is ailing and has to declare that.
     #[inline]
     pub(crate) fn take_declaration(&mut self, members: usize) -> Option<Duration> {

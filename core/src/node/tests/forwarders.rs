@@ -40,6 +40,18 @@ fn a_forwarder_hands_its_range_back_if_most_of_its_children_lag_and_not_if_one_d
 }
 
 #[test]
+fn a_forwarder_that_was_cut_off_from_its_children_hands_its_range_back() {
+    let mut cluster = Cluster::joined(SIZE, Config::lan());
+    cluster.sever(1..2, 2..SIZE);
+    cluster.send(0, "0");
+    cluster.run(5 * AT_ONCE);
+    let before = cluster.nodes[0].counters().relays_bypassed;
+    cluster.send(0, "1");
+    cluster.run(AT_ONCE);
+    assert_eq!(cluster.nodes[0].counters().relays_bypassed - before, 1);
+}
+
+#[test]
 fn members_that_have_just_returned_together_forward_for_no_others() {
     let mut cluster = Cluster::joined(SIZE, Config::lan());
     cluster.nodes[0].handle_tick(cluster.now);
