@@ -321,7 +321,9 @@ impl Repair {
         {
             schedule.on_no_progress(fetch.spent, delta.bytes, cx);
         }
-        goes_on
+        // During a backlog, no checksum would reveal what the peer has offered meanwhile.
+        let has_later_offer = ended.is_some_and(|it| it.has_later_offer);
+        goes_on || (has_later_offer && self.is_receiving_backlog(topic, cx))
     }
 
     /// Takes a token for a message that makes this node scan its data. False if there is none.

@@ -195,9 +195,10 @@ impl RepairHandler<'_> {
             let neighbours = sites::neighbours(self.broadcast, self.members, self.cx);
             neighbours.iter().any(|neighbour| neighbour.id == peer.id)
         };
-        if !self.repair.may_request(topic, addr, is_neighbour, self.cx)
-            || !self.repair.may_serve(self.cx)
-        {
+        if !self.repair.may_request(topic, addr, is_neighbour, self.cx) {
+            return self.repair.fetches.on_ignored_offer(topic, addr);
+        }
+        if !self.repair.may_serve(self.cx) {
             return;
         }
         let max_listed = self.repair.max_listed(topic, addr);

@@ -57,6 +57,8 @@ pub(super) struct Fetch {
     pub(super) kind: RequestKind,
     /// Whether another peer has supplied data since the request.
     pub(super) is_overtaken: bool,
+    /// Whether its own peer has made an offer since the request. The delta does not cover that.
+    pub(super) has_later_offer: bool,
     /// When the request was sent, and when the first fragment of the delta arrived.
     began: Instant,
     receiving_since: Option<Instant>,
@@ -191,6 +193,7 @@ impl Fetches {
             is_requested: true,
             kind,
             is_overtaken: false,
+            has_later_offer: false,
             began: cx.now,
             receiving_since: None,
             deadline: cx.now + timeout,
@@ -228,6 +231,13 @@ impl Fetches {
         }
     }
 
+    /// Notes an offer that cannot be answered now. It is remembered only if a fetch from that peer is in flight.
+    pub(super) fn on_ignored_offer(&mut self, topic: Topic, peer: SocketAddr) {
+        if let Some(index) = self.position(topic, peer) {
+            self.fetches[index].has_later_offer = true;
+        }
+    }
+
     /// Ends the fetch that a delta answers, and returns it. `None` if another has taken its place.
     pub(super) fn on_delta(&mut self, topic: Topic, peer: SocketAddr) -> Option<Fetch> {
         if self.awaits_summary(topic, peer) {
@@ -260,6 +270,7 @@ impl Fetches {
             is_requested: false,
             kind: RequestKind::Whole,
             is_overtaken: false,
+            has_later_offer: false,
             began: cx.now,
             receiving_since: None,
             deadline: cx.now + silence(cx),
