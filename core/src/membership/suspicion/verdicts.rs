@@ -242,17 +242,18 @@ impl Members {
         let round = round_time(&cx.params);
         verdicts.retain(|&verdict| {
             let slot = verdict.slot;
-            let age = self.table.age(slot, cx.now);
             let regular = tolerance.regular_age(verdict.lead);
+            let early_by = self.table.time_to_age(slot, regular, cx.now);
             let is_early = self.is_current(verdict)
                 && match phase {
                     // Only its round can show whether an isolated member refuses connections.
-                    Phase::BeforeRound => age + round < regular && !self.is_isolated(slot, cx),
-                    Phase::AfterRound => age < regular,
+                    Phase::BeforeRound => early_by > round && !self.is_isolated(slot, cx),
+                    Phase::AfterRound => !early_by.is_zero(),
                 };
             let is_hasty = is_early && !self.is_evidently_gone(slot, cx);
             if is_hasty && !self.is_verifying(verdict) {
-                let regular_wait = tolerance.shortest.saturating_sub(age + round);
+                let rest = self.table.time_to_age(slot, tolerance.shortest, cx.now);
+                let regular_wait = rest.saturating_sub(round);
                 let wait = match self.has_refused(slot, cx) {
                     true => regular_wait.min(self.time_to_restart(slot, cx)),
                     false => regular_wait,

@@ -11,7 +11,7 @@ use super::Table;
 use super::prefetch::read_ahead;
 use super::record::Record;
 use crate::member::Slot;
-use crate::time::Instant;
+use crate::time::{Instant, nanos};
 
 /// Times have steps of 2^24 ns (17 ms), and wrap after two years.
 const STEP_BITS: u32 = 24;
@@ -128,6 +128,15 @@ impl Table {
     pub(crate) fn age(&self, slot: Slot, now: Instant) -> Duration {
         let changed = self.ages.get(slot);
         changed.map_or(Duration::ZERO, |at| elapsed(at, now))
+    }
+
+    /// Returns how long it takes until a member that is not alive has an [age](Self::age). That grows in steps, so this
+    /// is not the difference of the two ages.
+    pub(crate) fn time_to_age(&self, slot: Slot, age: Duration, now: Instant) -> Duration {
+        let step = 1 << STEP_BITS;
+        let missing = nanos(age.saturating_sub(self.age(slot, now)));
+        let whole_steps = missing.div_ceil(step).saturating_mul(step);
+        Duration::from_nanos(whole_steps.saturating_sub(now.as_nanos() % step))
     }
 
     /// Returns `true` if a member has been dead or left for at least `limit`.

@@ -133,6 +133,22 @@ fn each_verdict_counts_only_the_silence_that_its_prober_has_seen() {
 }
 
 #[test]
+fn an_early_verdict_ends_the_suspicion_at_the_minimum_timeout_and_not_a_round_later() {
+    // Ages grow in steps of 17 ms.
+    for offset in (0..17).step_by(2).map(Duration::from_millis) {
+        let mut cluster = suspected(&[7, 8], WARNING + offset);
+        let mut encoder = Encoder::default();
+        encoder.push_lead(Lead::NONE);
+        encoder.push(b"node-7", VERDICT);
+        silence(&mut cluster, 7);
+        cluster.filtered.insert((0, 7));
+        receive_encoded(&mut cluster, 0, &encoder);
+        cluster.run(3 * SECOND + SECOND / 10);
+        assert_eq!(failed_at_node_0(&cluster), [7], "{offset:?}");
+    }
+}
+
+#[test]
 fn a_suspect_that_is_old_or_has_just_returned_delays_no_early_verdict() {
     for has_returned in [false, true] {
         let mut cluster = cluster();
