@@ -1,4 +1,4 @@
-//! Sick members harm no others. Each scenario fails without one rule of the protocol.
+//! Sick members harm no others. Each scenario has shown such harm.
 
 use serf_sim::scenario::model::Model;
 use serf_sim::scenario::{Report, Trial};

@@ -134,16 +134,23 @@ fn each_verdict_counts_only_the_silence_that_its_prober_has_seen() {
 
 #[test]
 fn an_early_verdict_ends_the_suspicion_at_the_minimum_timeout_and_not_a_round_later() {
-    // Ages grow in steps of 17 ms.
+    // Ages grow in steps of 17 ms, and the minimum timeout of 10 s ends just after one.
+    let config = Config {
+        suspicion_mult: 5,
+        ..Config::lan()
+    };
     for offset in (0..17).step_by(2).map(Duration::from_millis) {
-        let mut cluster = suspected(&[7, 8], WARNING + offset);
+        let mut cluster = cluster_with(|n, it| *it = node(n, config.clone(), 1, it.cx.now));
+        stop_probes(&mut cluster);
+        receive(&mut cluster, 0, &[7, 8], SUSPICION);
+        cluster.run(WARNING + offset);
         let mut encoder = Encoder::default();
         encoder.push_lead(Lead::NONE);
         encoder.push(b"node-7", VERDICT);
         silence(&mut cluster, 7);
         cluster.filtered.insert((0, 7));
         receive_encoded(&mut cluster, 0, &encoder);
-        cluster.run(3 * SECOND + SECOND / 10);
+        cluster.run(5 * SECOND + SECOND / 10);
         assert_eq!(failed_at_node_0(&cluster), [7], "{offset:?}");
     }
 }
