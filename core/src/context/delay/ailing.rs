@@ -86,6 +86,12 @@ impl Ailing {
         self.add(round_trip, percent);
     }
 
+    /// Notes the ack of a probe. It is no retransmission, so a node with a single peer recovers too.
+    #[inline]
+    pub(super) const fn on_probe_ack(&mut self) {
+        self.latest = None;
+    }
+
     #[inline]
     pub(super) fn has_declarations(&self) -> bool {
         !self.declared.is_empty()

@@ -223,6 +223,7 @@ impl Cx {
     /// Notes the round trip of a probe. Only probes choose their peers at random, so only they show a site's distance.
     #[inline]
     pub(crate) fn on_probe_round_trip(&mut self, from: Place, round_trip: Duration) {
+        self.delays.ailing.on_probe_ack();
         if !self.is_ailing(from.addr) {
             self.delays.records.on_round_trip(from.region, round_trip);
         }

@@ -176,6 +176,18 @@ fn late_acks_make_a_node_ailing_unless_another_peer_has_just_answered_at_once() 
 }
 
 #[test]
+fn a_node_that_is_left_with_one_peer_recovers_by_its_probes() {
+    let late = [1, 2, 3, 4, 5, 6].map(|host| (place(0, host), LATE));
+    let mut cx = after(&[late, late, late].concat());
+    for _ in 0..20 {
+        cx.now = cx.now + cx.params.probe_interval;
+        cx.on_probe_round_trip(place(0, 1), PROMPT);
+        cx.on_round_trip(place(0, 1), PROMPT, Seen::Nothing);
+    }
+    assert_eq!(cx.take_declaration(100), None);
+}
+
+#[test]
 fn a_node_is_ailing_if_nearly_all_of_its_children_need_a_detour_and_not_if_half_do() {
     let declares_with_direct_one_in = |period: u8| {
         let mut cx = after(&[]);
