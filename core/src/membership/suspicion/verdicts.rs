@@ -9,6 +9,7 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::mem;
 use core::time::Duration;
 
 use serf_derive::Saved;
@@ -165,8 +166,8 @@ impl Members {
         let lags = pinged.iter().map(|verdict| self.lag(verdict.slot, cx));
         let extension = lags.max().unwrap_or_default();
         let end = cx.now + round_time(&cx.params) + extension;
-        // A longer round also needs a late ping, because the member may restart during it.
-        let second_ping = cx.now + cx.params.probe_timeout + extension;
+        // A longer round also needs a late ping, because the member may restart during it. Its ack gets a normal round.
+        let second_ping = cx.now + cx.params.probe_timeout.max(extension);
         self.rounds.0.push_back(Round {
             by,
             pinged,
@@ -278,17 +279,25 @@ impl Members {
 
     /// The second ping covers a lost packet, and a process that restarted at the last moment.
     fn ping_again(&mut self, cx: &mut Cx) {
-        let mut due = Vec::new();
-        for round in &mut self.rounds.0 {
-            if round.second_ping.take_if(|at| *at <= cx.now).is_some() {
-                due.extend_from_slice(&round.pinged);
+        let mut rounds = mem::take(&mut self.rounds);
+        for round in &mut rounds.0 {
+            if round.second_ping.take_if(|at| *at <= cx.now).is_none() {
+                continue;
+            }
+            let is_current = |verdict: &&Verdict| self.is_current(**verdict);
+            let pinged = round.pinged.iter().filter(is_current);
+            let mut sample = Vec::from_iter(pinged);
+            // A sample that has refuted, or has failed in another round, would leave the rest to fail without a ping.
+            if sample.is_empty() {
+                sample.extend(round.unpinged.iter().find(is_current));
+            }
+            for verdict in sample {
+                if self.pings.available(cx) > 0 {
+                    self.pings.send(verdict.slot, cx);
+                }
             }
         }
-        for verdict in due {
-            if self.is_current(verdict) && self.pings.available(cx) > 0 {
-                self.pings.send(verdict.slot, cx);
-            }
-        }
+        self.rounds = rounds;
     }
 
     /// Marks the member of a verified verdict as failed, unless it has refuted. As in a small cluster, only

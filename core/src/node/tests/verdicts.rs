@@ -207,6 +207,52 @@ fn many_verdicts_are_verified_by_a_sample() {
     }
 }
 
+/// Returns a cluster whose node 0 has begun a round of 2.6 s for `members`, because a warning in an outage makes them lag.
+fn in_long_round(members: &[usize]) -> Cluster {
+    let mut cluster = cluster();
+    stop_probes(&mut cluster);
+    cluster.down.extend(members);
+    receive(&mut cluster, 0, members, SUSPICION);
+    cluster.run(2 * WARNING);
+    let node = &mut cluster.nodes[0];
+    node.handle_tick(cluster.now);
+    node.cx.on_outage();
+    node.cx.on_lag_warning(SECOND);
+    receive(&mut cluster, 0, members, VERDICT);
+    cluster
+}
+
+#[test]
+fn the_second_ping_of_a_long_round_has_a_probe_timeout_for_its_ack() {
+    let mut cluster = in_long_round(&[7]);
+    cluster.run(2 * SECOND + SECOND / 20);
+    assert_eq!(cluster.nodes[0].counters().verification_pings, 2);
+    cluster.run(SECOND / 2);
+    assert!(failed_at_node_0(&cluster).is_empty());
+    cluster.run(SECOND / 10);
+    assert_eq!(failed_at_node_0(&cluster), [7]);
+}
+
+#[test]
+fn a_sample_that_refutes_during_a_long_round_is_replaced_by_a_suspect() {
+    let members: Vec<usize> = (10..50).collect();
+    for remaining in [10, 49] {
+        let mut cluster = in_long_round(&members);
+        cluster.run(SECOND);
+        cluster.down.clear();
+        for &member in members.iter().filter(|it| **it != remaining) {
+            let record = cluster.nodes[member].own_record().clone();
+            let refutation = Alive {
+                incarnation: 2,
+                ..record.alive()
+            };
+            cluster.nodes[0].on_alive(&refutation, Source::Cluster);
+        }
+        cluster.run(2 * SECOND);
+        assert!(failed_at_node_0(&cluster).is_empty());
+    }
+}
+
 #[test]
 fn a_node_that_stalls_during_the_last_round_drops_the_verdict() {
     let mut cluster = suspected(&[7], WARNING);
