@@ -136,6 +136,11 @@ impl Links {
         }
     }
 
+    pub(super) fn reclaim_all(&mut self, peer: PeerId) -> Vec<(Item, Sector)> {
+        let link = self.by_peer.get_mut(&peer);
+        link.map_or_else(Vec::new, |link| link.reclaim_all().collect())
+    }
+
     pub(super) fn on_detour(&mut self, peer: PeerId) {
         if let Some(link) = self.by_peer.get_mut(&peer) {
             link.is_in_crowd = true;

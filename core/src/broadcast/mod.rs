@@ -300,6 +300,13 @@ impl Broadcast {
         self.links.on_detour(peer);
     }
 
+    /// Bypasses a child that has just declared itself ailing. The timeout that it asks for would hold up its range too.
+    pub(crate) fn on_ailing(&mut self, peer: PeerId, members: &Members, cx: &mut Cx) {
+        for (item, sector) in self.links.reclaim_all(peer) {
+            self.bypass(&item, sector, members, cx);
+        }
+    }
+
     fn bypass(&mut self, item: &Item, sector: Sector, members: &Members, cx: &mut Cx) {
         cx.counters.relays_bypassed += 1;
         let ring = self.ring.view(members.table());

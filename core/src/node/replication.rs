@@ -147,8 +147,11 @@ impl Node {
                 }
             }
             Some(Payload::Ailing { from, millis, .. }) => {
-                if cx.batches {
+                if cx.batches
+                    && let Some(peer) = members.named(from).map(|it| it.profile.id)
+                {
                     members.on_ailing(from, Duration::from_millis(millis.into()), cx);
+                    self.broadcast.on_ailing(peer, members, cx);
                 }
             }
             Some(Payload::Receipt(id)) => self.direct.on_result(id, Ok(()), cx),

@@ -105,12 +105,18 @@ impl Link {
             }
         }
         if self.is_silent() && !was_silent {
-            let in_flight = self.in_flight.iter_mut().flat_map(|it| &mut it.items);
-            let items = in_flight.chain(&mut self.queue);
-            reclaimed.extend(items.filter_map(|item| item.reclaim(position)));
+            reclaimed.extend(self.reclaim_all());
         }
         self.drop_expired(cx);
         self.shrink_if_idle();
+    }
+
+    /// Takes back the ranges of all items that the peer has not acknowledged.
+    pub(in crate::broadcast) fn reclaim_all(&mut self) -> impl Iterator<Item = (Item, Sector)> {
+        let position = self.peer.position;
+        let in_flight = self.in_flight.iter_mut().flat_map(|it| &mut it.items);
+        let items = in_flight.chain(&mut self.queue);
+        items.filter_map(move |item| item.reclaim(position))
     }
 
     /// Drops the queued items that have outlived their lifetime.

@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::context::delay::{Place, Seen};
-use crate::wire::message::Accusation;
+use crate::context::peer::Peer;
+use crate::wire::message::{Accusation, Payload};
 
 /// With this many members, node 1 forwards the events of node 0 to several others.
 const SIZE: usize = 22;
@@ -49,6 +50,28 @@ fn a_forwarder_that_was_cut_off_from_its_children_hands_its_range_back() {
     cluster.send(0, "1");
     cluster.run(AT_ONCE);
     assert_eq!(cluster.nodes[0].counters().relays_bypassed - before, 1);
+}
+
+#[test]
+fn a_child_that_declares_itself_ailing_loses_the_ranges_in_flight() {
+    let mut cluster = Cluster::joined(SIZE, Config::lan());
+    cluster.deaf.insert((0, 1));
+    cluster.send(0, "0");
+    cluster.run(AT_ONCE / 2);
+    assert!(!cluster.has_numbered(2, 1));
+    let child = name(1);
+    let declaration = Payload::Ailing {
+        from: (&child).into(),
+        millis: 2_000,
+        seq: 1,
+    };
+    let Node { members, .. } = &cluster.nodes[1];
+    let parent = members.named((&name(0)).into()).expect("a member");
+    let parent = Peer::member(&parent.profile, &cluster.nodes[1].cx);
+    let Node { broadcast, cx, .. } = &mut cluster.nodes[1];
+    broadcast.send(&parent, &declaration, cx);
+    cluster.run(AT_ONCE);
+    assert!((2..SIZE).all(|at| cluster.has_numbered(at, 1)));
 }
 
 #[test]
