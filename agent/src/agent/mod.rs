@@ -25,7 +25,7 @@ use serf_core::sorted::SharedSort;
 use serf_core::{Event, MemberEvent, UserEvent};
 use serf_tokio::files::Store;
 use serf_tokio::{CallError, Handle, JoinError, Joined, Stats, Stopped};
-use tokio::sync::{Notify, broadcast, watch};
+use tokio::sync::{Notify, RwLock, broadcast, watch};
 
 use crate::cluster::catalogue::{Catalogue, STABLE_AFTER};
 use crate::cluster::catch_up::CatchUp;
@@ -95,6 +95,8 @@ pub(crate) struct Agent {
     leaving: AtomicBool,
     stopping: AtomicBool,
     dismissed: Notify,
+    /// Each client that has requested a leave holds this for reading, until it has its response.
+    pub(crate) unanswered_leaves: RwLock<()>,
     rival: OnceLock<SocketAddr>,
 }
 
@@ -146,6 +148,7 @@ impl Agent {
             leaving: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             dismissed: Notify::new(),
+            unanswered_leaves: RwLock::new(()),
             rival: OnceLock::new(),
         }
     }

@@ -30,7 +30,7 @@ const LAST_ROUNDS: u32 = 3;
 /// How often the gossip queues are read meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long the reader of standard output may take for the last lines.
+/// How long the reader of standard output may take for the last lines, and a client for the response to its leave.
 pub(super) const OUTPUT_LIMIT: Duration = Duration::from_secs(1);
 
 /// An agent that is stopping.
@@ -148,6 +148,8 @@ impl Stop {
             // The store logs a failure.
             let _ = timeout(STORE_LIMIT, store.flush()).await;
         }
+        // A signal or another client may have ended the agent while a client waits for the same leave.
+        let _ = timeout(OUTPUT_LIMIT, self.started.agent.unanswered_leaves.write()).await;
         tracing::info!(target: "agent", "shutdown complete");
     }
 

@@ -72,6 +72,7 @@ impl Connection {
     }
 
     pub(super) async fn leave(&self) -> Replied {
+        let _unanswered = self.agent.unanswered_leaves.read().await;
         self.client.asks_to("leave the cluster");
         tracing::info!(target: "agent.ipc", "Graceful leave triggered");
         let error = self.agent.leave().await.err().map(|it| it.to_string());
