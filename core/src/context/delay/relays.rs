@@ -17,8 +17,11 @@ const MAX_PROBES: u32 = 2;
 const BACKOFFS_TO_REFUTE: u32 = 16;
 
 impl Cx {
-    /// Notes that a link has timed out although its peer has a relay.
+    /// Notes that a link has timed out although its peer has a relay. An ailing peer says nothing about that relay.
     pub(crate) fn on_relay_timeout(&mut self, peer: SocketAddr, live_members: usize) {
+        if self.is_ailing(peer) {
+            return;
+        }
         let interval = self.params.probe_interval;
         let members = (live_members as u32).min(MEMBERS_PER_PROBE * MAX_PROBES);
         let backoff = interval * members / MEMBERS_PER_PROBE;

@@ -279,3 +279,18 @@ fn a_node_offers_fewer_repairs_for_a_few_seconds_after_even_the_latest_ack() {
     assert!((70..130).contains(&offers_after(0)));
     assert_eq!(offers_after(6), 600);
 }
+
+#[test]
+fn the_timeouts_of_ailing_peers_behind_relays_slow_no_other_link() {
+    let backoff_if = |are_ailing| {
+        let mut cx = Cx::alone(Config::lan());
+        for peer in [place(0, 1), place(0, 2)] {
+            if are_ailing {
+                cx.on_declaration(peer.addr, PROMPT);
+            }
+            cx.on_relay_timeout(peer.addr, 600);
+        }
+        cx.relay_backoff().as_millis()
+    };
+    assert_eq!([false, true].map(backoff_if), [1_000, 0]);
+}
