@@ -63,6 +63,11 @@ impl Tolerance {
     }
 }
 
+/// Returns [`Members::overdue_time`] for a minimum timeout.
+fn overdue_time(shortest: Duration, config: &Config) -> Duration {
+    (config.probe_interval * 9 / 4).min(shortest / 3)
+}
+
 impl Members {
     /// Returns the timeout of a suspicion that enough peers confirm.
     pub(super) fn shortest_suspicion(&self, cx: &Cx) -> Duration {
@@ -72,14 +77,15 @@ impl Members {
     /// Returns how long a prober keeps pinging a member before it announces a suspicion. With the probe itself, that
     /// covers a pause of three probe intervals. Most of the minimum timeout is left for a refutation.
     pub(crate) fn overdue_time(&self, cx: &Cx) -> Duration {
-        (cx.params.probe_interval * 9 / 4).min(self.shortest_suspicion(cx) / 3)
+        overdue_time(self.shortest_suspicion(cx), &cx.params)
     }
 
     /// Returns what this node tolerates in a cluster of the current size. That takes a logarithm, so a round asks only once.
     pub(super) fn tolerance(&self, cx: &Cx) -> Tolerance {
+        let shortest = self.shortest_suspicion(cx);
         Tolerance {
-            shortest: self.shortest_suspicion(cx),
-            longest_lead: cx.params.probe_interval + self.overdue_time(cx),
+            shortest,
+            longest_lead: cx.params.probe_interval + overdue_time(shortest, &cx.params),
         }
     }
 
