@@ -164,7 +164,7 @@ impl Link {
         // Repeated losses may be due to the path MTU.
         let repeated = |it: &Item| it.attempts >= SILENT_TIMEOUTS;
         let room = if self.queue.front().is_some_and(repeated) {
-            room / 2
+            room.min(SMALL_PACKET)
         } else {
             room
         };

@@ -50,3 +50,20 @@ fn the_late_ack_of_another_peer_slows_the_polls_of_a_silent_link_and_not_its_byp
     assert_eq!(wait_after(&[1, 2]), Some(20));
     assert_eq!(wait_after(&[1, 2, 3]), Some(600));
 }
+
+#[test]
+fn items_that_were_lost_together_twice_are_sent_in_small_packets() {
+    let mut cx = Cx::alone(Config::lan());
+    let mut link = link_after(&[], &mut cx);
+    link.push(Item::new([0; 450].into(), 450, cx.now), &mut cx);
+    for seq in [1, 2] {
+        assert_eq!(link.transmit(seq, ROOM, &mut cx).len(), 2);
+        cx.now = link.timeout_at(&cx).expect("a packet is in flight");
+        link.expire(&mut Vec::new(), &mut cx);
+    }
+    // The path passes a poll.
+    assert!(link.transmit(3, ROOM, &mut cx).is_empty());
+    let (sent, acked) = (cx.now, cx.now);
+    link.on_ack(3, Flight { sent, acked }, &cx);
+    assert_eq!(link.transmit(4, ROOM, &mut cx).len(), 1);
+}
