@@ -164,9 +164,9 @@ pub struct Config {
     /// The size of the user event history. Higher values let a member recover from a longer outage,
     /// but use more memory.
     ///
-    /// The node keeps `event_buffer` × 4 KiB of events for repair, and up to the same amount of
-    /// events that arrived out of order. This is also the window, in Lamport times, for replay on
-    /// join and for deduplicating gossiped events.
+    /// The node keeps `event_buffer` × 4 KiB of events for repair. Events that arrive out of order
+    /// may take as much again, or 4 MiB if that is more. This is also the window, in Lamport times,
+    /// for replay on join and for deduplicating gossiped events.
     pub event_buffer: u64,
     /// The maximum encoded size of a query in bytes, up to 9,216. A query must also fit in one
     /// packet.

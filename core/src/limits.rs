@@ -68,6 +68,12 @@ pub(crate) fn relayed_response_len(response: &QueryResponse<'_>, relay: &Relay<'
     serf_message_len(&SerfMessage::Relay(*relay)) + response_len(response)
 }
 
+/// Bytes that a link may queue for its peer.
+pub(crate) const MAX_QUEUED_BYTES: usize = 2 << 20;
+
+/// Probe intervals after which a link drops an item.
+pub(crate) const LIFETIME_PROBES: u32 = 5;
+
 /// Bytes up to which a packet is small: it fits any ordinary path, and fills no queue.
 pub(crate) const SMALL_PACKET: usize = 400;
 

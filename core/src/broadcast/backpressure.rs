@@ -4,10 +4,11 @@ use core::time::Duration;
 
 use super::Broadcast;
 use super::congestion::queueing_limit;
-use super::link::{Link, MAX_QUEUED_BYTES};
+use super::link::Link;
 use super::tree::{self, Child};
 use crate::context::Cx;
 use crate::error::CommandError;
+use crate::limits::MAX_QUEUED_BYTES;
 use crate::membership::Members;
 use crate::stats::QueueStats;
 use crate::wire::message::Payload;
@@ -33,6 +34,18 @@ impl Broadcast {
         self.most_children(|link| is_backlogged(link, cx))
             || self.has_slow_site(members, cx)
             || self.is_saturated(cx.params.probe_interval, cx)
+            || self.outruns_healthy_peer(cx)
+    }
+
+    /// Returns true if a peer falls behind that is not much slower than most children. At full speed some member always
+    /// does, and the history is then too short for repair.
+    fn outruns_healthy_peer(&self, cx: &Cx) -> bool {
+        let is_slow = |link: &Link| {
+            let time = link.response_time(cx.now);
+            self.most_children(|it| Some(tree::is_clearly_shorter(it.response_time(cx.now), time)))
+        };
+        let mut links = self.links.active();
+        links.any(|link| link.is_outrun(cx) && !is_slow(link))
     }
 
     /// Returns true if the link to another site is backlogged. A forwarder that is slow by itself has already been

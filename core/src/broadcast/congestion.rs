@@ -17,7 +17,7 @@ const BACKLOG_FACTOR: u32 = 8;
 /// Losses alone do not shrink a window below this, because they may be random.
 const MIN_WINDOW: u32 = 4;
 const INITIAL_WINDOW: u32 = 16;
-const MAX_WINDOW: u32 = 128;
+pub(super) const MAX_WINDOW: u32 = 128;
 
 /// How often a window of one packet can be halved further, by waiting between packets.
 const MAX_THINNING: u8 = 3;
@@ -169,6 +169,11 @@ impl Default for Window {
 impl Window {
     pub(super) const fn packets(&self) -> usize {
         self.packets as usize
+    }
+
+    /// Returns `true` if this many packets are more than can overtake one that is only late.
+    pub(super) fn is_passed_by(&self, packets: usize) -> bool {
+        packets >= self.packets.max(INITIAL_WINDOW) as usize
     }
 
     /// Returns the round trips that must pass between two large packets, if the window is below one packet.

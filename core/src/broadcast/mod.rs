@@ -33,7 +33,7 @@ use self::commands::Awaited;
 pub(crate) use self::congestion::queueing_limit;
 use self::fragments::Reassembly;
 use self::item::Item;
-use self::link::{LIFETIME_PROBES, Link};
+use self::link::Link;
 pub(crate) use self::links::{Content, Transmission};
 use self::links::{HOP_OVERHEAD, Links, SilentPeer};
 use self::ring::{Ring, Sector};
@@ -42,7 +42,7 @@ use crate::action::CommandId;
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::context::peer::{Peer, PeerId};
-use crate::limits::gossip_len;
+use crate::limits::{LIFETIME_PROBES, gossip_len};
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::wire::Wire;
@@ -209,7 +209,7 @@ impl Broadcast {
         let ring = self.ring.view(members.table());
         let after = members.own(cx).profile.position;
         let sector = Sector { after, span };
-        if tree::is_far_from(sector, ring, &self.links, cx) {
+        if tree::hands_back(sector, ring, &self.links, cx) {
             return 0;
         }
         let known = ring.members(sector).len();

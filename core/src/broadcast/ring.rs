@@ -29,6 +29,12 @@ pub(crate) struct Sector {
     pub(crate) span: u64,
 }
 
+impl Sector {
+    pub(super) const fn contains(self, position: u64) -> bool {
+        position.wrapping_sub(self.after).wrapping_sub(1) < self.span
+    }
+}
+
 /// The live members that support the tree, sorted by position. A cache of the member table.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ring {

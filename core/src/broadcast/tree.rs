@@ -120,12 +120,20 @@ fn has_just_returned(member: &Record, ring: RingView<'_>, cx: &Cx) -> bool {
         && ring.slot_of(&member.profile).is_some_and(has_returned)
 }
 
-/// Returns true if this node would be slow to reach its children in a sector: at least half of them lag, or all have missed
-/// their last ack. This node is then the one that is far away or cut off, or was until a moment ago.
-pub(super) fn is_far_from(sector: Sector, ring: RingView<'_>, links: &Links, cx: &Cx) -> bool {
-    if !cx.has_late_peers() && !links.active().any(Link::has_timed_out) {
+/// Returns true if this node should leave a sector to its parent.
+pub(super) fn hands_back(sector: Sector, ring: RingView<'_>, links: &Links, cx: &Cx) -> bool {
+    let is_troubled = |link: &Link| link.has_timed_out() || link.is_outrun(cx);
+    if !cx.has_late_peers() && !links.active().any(is_troubled) {
         return false;
     }
+    // A forwarder cannot make senders wait, so the surplus has to return to their own links.
+    let is_outrun = |link: &Link| link.is_outrun(cx) && sector.contains(link.peer.position);
+    links.active().any(is_outrun) || is_far_from(sector, ring, links, cx)
+}
+
+/// Returns true if this node would be slow to reach its children in a sector: at least half of them lag, or all have missed
+/// their last ack. This node is then the one that is far away or cut off, or was until a moment ago.
+fn is_far_from(sector: Sector, ring: RingView<'_>, links: &Links, cx: &Cx) -> bool {
     let (mut children, mut lagging, mut timed_out) = (0, 0, 0);
     for (members, _) in ring.split(sector) {
         let Profile { addr, id, .. } = *ring.get(members.start).profile;
@@ -146,9 +154,19 @@ fn is_slower<'a>(
     cx: &Cx,
 ) -> bool {
     let delay = forwarding_delay(child, ring, links, cx).unwrap_or(Duration::MAX);
-    let beats = |other| other * SLOW_FACTOR + TIMEOUT_MARGIN < delay;
+    let beats = |other| is_clearly_shorter(other, delay);
+    let is_outrun = |member: &Record| links.get(member.profile.id).map(|it| it.is_outrun(cx));
+    // A burst gives a healthy successor a delay too, but that one keeps up.
+    let keeps_up = |other| is_outrun(child) == Some(true) && is_outrun(other) == Some(false);
     beats(Duration::ZERO)
-        && successors.any(|other| forwarding_delay(other, ring, links, cx).is_some_and(beats))
+        && successors.any(|other| {
+            forwarding_delay(other, ring, links, cx).is_some_and(|it| beats(it) || keeps_up(other))
+        })
+}
+
+/// Returns true if a delay is so much shorter than `other` that load alone does not explain it.
+pub(super) fn is_clearly_shorter(delay: Duration, other: Duration) -> bool {
+    delay * SLOW_FACTOR + TIMEOUT_MARGIN < other
 }
 
 fn is_silent(member: &Record, links: &Links) -> bool {

@@ -29,7 +29,7 @@ use crate::config::Params;
 use crate::context::{Cx, GAP_TIMEOUT_PROBES};
 use crate::error::CommandError;
 use crate::event::Event;
-use crate::limits::check_user_event;
+use crate::limits::{LIFETIME_PROBES, MAX_QUEUED_BYTES, check_user_event};
 use crate::membership::bans::Bans;
 use crate::membership::scaling;
 use crate::rng::Rng;
@@ -82,11 +82,13 @@ pub(crate) struct Events {
 
 impl Events {
     pub(crate) fn new(params: &Params) -> Self {
+        let history = (params.event_buffer as usize).saturating_mul(HISTORY_PER_TIME);
         Self {
             clock: LamportClock::new(),
             send_clock: SendClock::default(),
             buffer: EventBuffer::new(params.event_buffer),
-            log: EventLog::new((params.event_buffer as usize).saturating_mul(HISTORY_PER_TIME)),
+            // All that a sender may queue can overtake one lost packet, and small events take more room here than there.
+            log: EventLog::new(history).holding(2 * MAX_QUEUED_BYTES),
             gossiped: GossipedEvents::default(),
             joined_at: None,
             dialled_at: None,
@@ -206,7 +208,8 @@ impl Events {
                 }
                 Ok(LogItem::Event(it, age, sender)) => self.on_chained_event(&it, sender, age, cx),
                 Ok(LogItem::Omitted(it)) if self.clock.witness(it.last) => {
-                    self.log.on_omitted(it, cx.now);
+                    let in_transit = cx.params.probe_interval * LIFETIME_PROBES;
+                    self.log.on_omitted(it, in_transit, cx.now);
                 }
                 Ok(LogItem::Omitted(_)) => cx.counters.dropped_implausible += 1,
                 Err(_) => cx.counters.dropped_malformed += 1,

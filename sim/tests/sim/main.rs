@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
 mod broadcast;
+mod bursts;
 mod bystanders;
 mod chains;
 mod checks;

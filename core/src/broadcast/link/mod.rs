@@ -15,17 +15,14 @@ use serf_derive::Saved;
 
 pub(super) use self::timeouts::expects_burst;
 use super::acks::{FILL_DELAY, MAX_DELAYED_ACKS};
-use super::congestion::{Flight, RoundTrip, Window, queueing_limit};
+use super::congestion::{Flight, MAX_WINDOW, RoundTrip, Window, queueing_limit};
 use super::item::Item;
 use crate::context::Cx;
 use crate::context::delay::Place;
 use crate::context::peer::Peer;
-use crate::limits::SMALL_PACKET;
+use crate::limits::{MAX_QUEUED_BYTES, SMALL_PACKET};
 use crate::time::Instant;
 use crate::wire::message::{Class, Topic};
-
-/// Bytes that may be queued for a peer.
-pub(super) const MAX_QUEUED_BYTES: usize = 2 << 20;
 
 /// Bytes that may be queued for a peer that has not answered for a probe timeout.
 const MAX_STALLED_BYTES: usize = 16 << 10;
@@ -35,9 +32,6 @@ const SILENT_TIMEOUTS: u8 = 2;
 
 /// Consecutive timeouts after which exponential backoff starts.
 const BACKOFF_TIMEOUTS: u8 = 3;
-
-/// Probe intervals after which an item is dropped.
-pub(super) const LIFETIME_PROBES: u32 = 5;
 
 /// How long an item waits before it goes to a legacy peer. The peer gossips it on, and that copy
 /// should not overtake the tree.
@@ -54,6 +48,8 @@ struct InFlight {
     seq: u32,
     sent: Instant,
     items: Vec<Item>,
+    /// The later packets that have been acknowledged.
+    overtaken: usize,
 }
 
 impl InFlight {
@@ -191,8 +187,12 @@ impl Link {
         self.is_in_crowd = next.is_some_and(|item| item.is_response);
         self.last_sent = cx.now;
         self.unanswered_since.get_or_insert(cx.now);
-        let sent = cx.now;
-        self.in_flight.push_back(InFlight { seq, sent, items });
+        self.in_flight.push_back(InFlight {
+            seq,
+            sent: cx.now,
+            items,
+            overtaken: 0,
+        });
         self.in_flight.back().map_or(&[], |packet| &packet.items)
     }
 
@@ -210,6 +210,9 @@ impl Link {
         let index = self.in_flight.iter().position(|packet| packet.seq == seq);
         if index.is_none_or(|index| index == 0) {
             self.last_progress = cx.now;
+        }
+        for earlier in self.in_flight.range_mut(..index.unwrap_or(0)) {
+            earlier.overtaken += 1;
         }
         let packet = index.and_then(|index| self.in_flight.remove(index));
         let items = packet.map_or_else(|| self.take_late(seq), |packet| packet.items);
@@ -320,11 +323,25 @@ impl Link {
         unsent.map_or(Duration::ZERO, |item| now.since(item.created))
     }
 
+    /// Returns `true` if broadcasts queue faster than a peer takes them, although it takes a full window within a probe interval.
+    #[inline]
+    pub(super) fn is_outrun(&self, cx: &Cx) -> bool {
+        self.queued_bytes > MAX_WINDOW as usize * cx.packet_capacity
+            && self.queue.front().is_some_and(|item| item.class.is_none())
+            && !self.is_silent()
+            && self.queue_age(cx.now) <= cx.params.probe_interval
+    }
+
+    /// Estimates how long the peer takes to acknowledge a packet.
+    pub(super) fn response_time(&self, now: Instant) -> Duration {
+        let unanswered = now.since(self.unanswered_since.unwrap_or(now));
+        self.round_trip.measured().max(unanswered)
+    }
+
     /// Estimates how long a new item would take to be acknowledged.
     pub(super) fn delay(&self, now: Instant) -> Duration {
         let queued = self.queue.front().map_or(now, |item| item.created);
-        let unanswered = now.since(self.unanswered_since.unwrap_or(now));
-        self.round_trip.measured().max(unanswered) + now.since(queued)
+        self.response_time(now) + now.since(queued)
     }
 
     /// Returns true if a part of a repair delta has yet to be sent for the first time.

@@ -67,3 +67,21 @@ fn items_that_were_lost_together_twice_are_sent_in_small_packets() {
     link.on_ack(3, Flight { sent, acked }, &cx);
     assert_eq!(link.transmit(4, ROOM, &mut cx).len(), 1);
 }
+
+#[test]
+fn a_packet_that_more_than_a_window_has_overtaken_is_lost_before_its_timeout() {
+    let is_lost_after = |packets: u32| {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = link_after(&[0], &mut cx);
+        // After a loss, the window grows by only one packet in each round trip.
+        link.window.on_loss();
+        for seq in 1..=packets {
+            link.push(Item::new([0; 10].into(), 10, cx.now), &mut cx);
+            link.transmit(seq, ROOM, &mut cx);
+            let (sent, acked) = (cx.now, cx.now);
+            link.on_ack(seq, Flight { sent, acked }, &cx);
+        }
+        link.timeout_at(&cx) <= Some(cx.now)
+    };
+    assert_eq!([15, 16].map(is_lost_after), [false, true]);
+}

@@ -3,13 +3,13 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{BACKOFF_TIMEOUTS, LIFETIME_PROBES, Link, SILENT_TIMEOUTS};
+use super::{BACKOFF_TIMEOUTS, Link, SILENT_TIMEOUTS};
 use crate::broadcast::congestion::queueing_limit;
 use crate::broadcast::item::Item;
 use crate::broadcast::ring::Sector;
 use crate::context::Cx;
 use crate::context::delay::Place;
-use crate::limits::SMALL_PACKET;
+use crate::limits::{LIFETIME_PROBES, SMALL_PACKET};
 use crate::time::Instant;
 use crate::wire::message::Payload;
 
@@ -26,6 +26,10 @@ impl Link {
     /// Returns when the oldest packet in flight times out.
     pub(in crate::broadcast) fn timeout_at(&self, cx: &Cx) -> Option<Instant> {
         let oldest = self.in_flight.front()?;
+        // The receiver holds all events that overtake a lost one, so a burst cannot wait for the timeout.
+        if self.window.is_passed_by(oldest.overtaken) {
+            return Some(oldest.sent);
+        }
         // In a partition, a forwarder sends directly to hundreds of silent peers with each batch.
         let is_spare = |it: &Item| {
             it.is_bypass && Payload::decode(&it.payload).is_some_and(|it| it.is_batch())

@@ -153,8 +153,9 @@ impl EventLog {
         wanted.collect()
     }
 
-    /// Handles a peer's statement that it cannot supply some events.
-    pub(crate) fn on_omitted(&mut self, omitted: Omitted, now: Instant) {
+    /// Handles a peer's statement that it cannot supply some events. Those that are younger than `in_transit` stay a gap,
+    /// because the links can hold more events than a history.
+    pub(crate) fn on_omitted(&mut self, omitted: Omitted, in_transit: Duration, now: Instant) {
         let Omitted {
             origin,
             last,
@@ -168,7 +169,8 @@ impl EventLog {
         // peer can tell whether the events predate the floor.
         let seen = seen_at(age, now);
         let predates_floor = last < self.floor && age.is_some() && !self.is_after_floor(seen);
-        if evicted || predates_floor {
+        let may_arrive = seen.is_some_and(|at| now.since(at) < in_transit);
+        if (evicted && !may_arrive) || predates_floor {
             self.skip(origin, last, seen, now);
         } else {
             let gap = self.gap(origin, now);

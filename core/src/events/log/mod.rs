@@ -94,18 +94,28 @@ pub(crate) struct EventLog {
     /// Delivered events, oldest first.
     history: VecDeque<Logged>,
     history_bytes: usize,
-    /// The limit on `history_bytes`, and separately on `held_bytes`.
+    /// The limit on `history_bytes`.
     capacity: usize,
+    /// The limit on `held_bytes`.
+    held_capacity: usize,
     #[saved(skip)]
     released: Vec<Released>,
 }
 
 impl EventLog {
+    /// Returns a log that keeps `capacity` bytes of history, and holds as many behind gaps.
     pub(crate) fn new(capacity: usize) -> Self {
         Self {
             capacity,
+            held_capacity: capacity,
             ..Self::default()
         }
+    }
+
+    /// Lets the log hold at least `bytes` behind gaps.
+    pub(crate) fn holding(mut self, bytes: usize) -> Self {
+        self.held_capacity = self.held_capacity.max(bytes);
+        self
     }
 
     /// Returns true if the event has been neither received nor given up.
@@ -278,7 +288,7 @@ impl EventLog {
     }
 
     fn enforce_bounds(&mut self, now: Instant) {
-        while (self.held_bytes > self.capacity || self.gaps.len() > MAX_ORIGINS)
+        while (self.held_bytes > self.held_capacity || self.gaps.len() > MAX_ORIGINS)
             && let Some((&origin, gap)) = self.gaps.iter().min_by_key(|(_, gap)| gap.since)
         {
             self.skip(origin, gap.end(), gap.end_seen(), now);
@@ -304,12 +314,13 @@ impl EventLog {
         }
     }
 
-    /// Returns `true` if the byte counts match the stored events, and respect the capacity.
+    /// Returns `true` if the byte counts match the stored events, and respect their limits.
     pub(crate) fn is_consistent(&self) -> bool {
         let held = self.gaps.values().flat_map(|gap| gap.held.values());
         self.held_bytes == held.map(Logged::size).sum::<usize>()
             && self.history_bytes == self.history.iter().map(Logged::size).sum::<usize>()
-            && self.held_bytes.max(self.history_bytes) <= self.capacity
+            && self.held_bytes <= self.held_capacity
+            && self.history_bytes <= self.capacity
     }
 }
 

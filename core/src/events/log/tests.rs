@@ -41,7 +41,7 @@ fn repair(log: &mut EventLog, peer: &EventLog) {
     for item in Items::new(&delta.list) {
         match item.unwrap() {
             LogItem::Event(it, ..) => add(log, it.origin, it.previous.get(), it.event.ltime.get()),
-            LogItem::Omitted(it) => log.on_omitted(it, Instant::ZERO),
+            LogItem::Omitted(it) => log.on_omitted(it, Duration::ZERO, Instant::ZERO),
         }
     }
 }
@@ -95,6 +95,24 @@ fn events_that_have_left_the_history_are_reported_at_once() {
         [Err(1..4), Ok(4), Err(5..9), Ok(9), Ok(10)]
     );
     assert_eq!(log.checksum(), peer.checksum());
+}
+
+#[test]
+fn events_that_have_left_the_history_are_awaited_while_a_link_may_still_hold_them() {
+    let (mut log, peer) = (EventLog::new(1000), peer(2, 0));
+    add(&mut log, 7, 0, 1);
+    let mut delta = Delta::new(usize::MAX);
+    let request = Request::everything(log.entries());
+    peer.delta(&request, Duration::ZERO, Instant::ZERO, &mut delta);
+    let Some(Ok(LogItem::Omitted(omitted))) = Items::new(&delta.list).next() else {
+        panic!("the peer has only the last two events");
+    };
+    log.on_omitted(omitted, SECOND, Instant::ZERO);
+    add(&mut log, 7, 1, 2);
+    let mut older = omitted;
+    older.age = Some(1_000);
+    log.on_omitted(older, SECOND, Instant::ZERO + SECOND);
+    assert_eq!(released(&mut log), [Ok(1), Ok(2), Err(3..9)]);
 }
 
 #[test]
@@ -220,7 +238,7 @@ fn a_new_event_below_the_floor_that_no_peer_supplies_is_reported() {
     let Some(Ok(LogItem::Omitted(omitted))) = Items::new(&delta.list).next() else {
         panic!("the peer has only a cursor");
     };
-    log.on_omitted(omitted, now);
+    log.on_omitted(omitted, Duration::ZERO, now);
     log.expire(SECOND, |_| false, now + SECOND);
     assert_eq!(released(&mut log), [Err(1..11)]);
 }
