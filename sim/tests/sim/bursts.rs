@@ -19,6 +19,7 @@ fn a_burst_beyond_a_small_history_may_arrive_out_of_order() {
     let text = "lasts = '5s'
         cluster = { nodes = 2, joined = true }
         config.event_buffer = 16
+        network.loss = 0.02
         expect.delivered_to_all_within = '2s'
         work = [{ from = '1s', until = '2s', every = '5s', burst = 2000, event.payload = 0 }]";
     holds(text, 4);
