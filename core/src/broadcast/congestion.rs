@@ -86,11 +86,11 @@ impl RoundTrip {
         queueing
     }
 
-    /// Forgets a delay that adds more than `long` to the timeout, if a flight has met none of it. The averages would take
-    /// dozens of acks to follow, and until then they would space the packets and delay a bypass.
+    /// Forgets a delay of more than `long` if a flight has met none of it. The average would take dozens of acks to follow,
+    /// and until then it would space the packets.
     pub(super) fn forget_ended_delay(&mut self, flight: Flight, long: Duration) {
         let round_trip = flight.round_trip();
-        if self.excess(flight) <= TIMEOUT_MARGIN && self.timeout() > round_trip + long {
+        if self.excess(flight) <= TIMEOUT_MARGIN && self.measured() > round_trip + long {
             self.smoothed = round_trip;
             self.variation = round_trip / 4;
         }
@@ -258,21 +258,6 @@ mod tests {
             estimate.measured().as_millis()
         };
         assert_eq!([300, 2_500].map(measured_after), [300, 1]);
-    }
-
-    #[test]
-    fn one_prompt_ack_ends_the_timeout_that_one_late_copy_has_caused() {
-        let mut estimate = RoundTrip::guess(EXPECTED);
-        let timeouts = [(0, 1), (100, 700), (1_000, 1_001)].map(|(sent, acked)| {
-            let flight = Flight {
-                sent: Instant::from_millis(sent),
-                acked: Instant::from_millis(acked),
-            };
-            estimate.forget_ended_delay(flight, Duration::from_millis(500));
-            estimate.on_ack(flight, EXPECTED);
-            estimate.timeout().as_millis()
-        });
-        assert_eq!(timeouts, [21, 675, 21]);
     }
 
     #[test]

@@ -144,7 +144,7 @@ impl Links {
 
     pub(super) fn on_detour(&mut self, peer: PeerId) {
         if let Some(link) = self.by_peer.get_mut(&peer) {
-            link.is_in_crowd = true;
+            link.on_detour();
         }
     }
 

@@ -73,6 +73,8 @@ pub(super) struct Link {
     pub(super) is_in_crowd: bool,
     window: Window,
     last_sent: Instant,
+    /// When a packet last took a detour.
+    last_detour: Option<Instant>,
     /// Whether the last packet with items was a large one. Small ones neither fill a queue nor wait for it.
     is_loading: bool,
     last_timeout: Instant,
@@ -101,6 +103,7 @@ impl Link {
             is_in_crowd: false,
             window: Window::default(),
             last_sent: Instant::ZERO,
+            last_detour: None,
             is_loading: false,
             last_timeout: Instant::ZERO,
             last_queue: Instant::ZERO,
@@ -196,14 +199,19 @@ impl Link {
         self.in_flight.back().map_or(&[], |packet| &packet.items)
     }
 
+    /// Notes that the last packet has taken a detour.
+    pub(super) const fn on_detour(&mut self) {
+        self.is_in_crowd = true;
+        self.last_detour = Some(self.last_sent);
+    }
+
     /// Handles an ack, and returns the packet's items that no other ack has covered.
     pub(super) fn on_ack(&mut self, seq: u32, flight: Flight, cx: &Cx) -> Vec<Item> {
-        self.round_trip
-            .forget_ended_delay(flight, cx.params.probe_timeout);
-        let queueing = self
-            .round_trip
-            .on_ack(flight, cx.usual_round_trip(Place::of_link(&self.peer, cx)));
-        self.adjust_window(queueing, flight, cx);
+        // The delay of a distant relay would lengthen the timeouts of the direct path for dozens of acks.
+        let has_left_path = |detour| flight.sent <= detour && detour < self.last_sent;
+        if !self.last_detour.is_some_and(has_left_path) {
+            self.measure(flight, cx);
+        }
         self.timeouts = 0;
         self.unanswered_since = None;
         let is_in_use = cx.now.since(self.last_progress) < cx.params.probe_interval;
@@ -226,7 +234,13 @@ impl Link {
         items
     }
 
-    fn adjust_window(&mut self, queueing: Duration, flight: Flight, cx: &Cx) {
+    /// Adjusts the round-trip estimate and the window to a flight.
+    fn measure(&mut self, flight: Flight, cx: &Cx) {
+        self.round_trip
+            .forget_ended_delay(flight, cx.params.probe_timeout);
+        let queueing = self
+            .round_trip
+            .on_ack(flight, cx.usual_round_trip(Place::of_link(&self.peer, cx)));
         let limit = queueing_limit(cx);
         if queueing <= limit || !self.is_loading {
             self.window.on_ack(queueing, limit);
