@@ -216,20 +216,10 @@ impl Repair {
 
     /// Returns true if a member whose checksum differs may be sent a summary now.
     #[cold]
-    pub(crate) fn may_offer_to(
-        &self,
-        peer: &Profile,
-        topic: Topic,
-        members: &Members,
-        cx: &Cx,
-    ) -> bool {
-        // Neighbours do not pass member updates on, so far members take turns for those only during a backlog.
-        // Late acks may be of members that had paused.
-        let is_loaded = self.has_had_backlog(cx);
-        let is_spared = self.spares_far_links(cx) && (topic != Topic::Members || is_loaded);
+    pub(crate) fn may_offer_to(&self, peer: &Profile, members: &Members, cx: &Cx) -> bool {
         let slot = members.table().find((&peer.name).into());
         match slot.filter(|&slot| sites::is_far(slot, members, cx)) {
-            Some(far) => !is_spared || sites::has_turn(far, members, cx),
+            Some(far) => !self.spares_far_links(cx) || sites::has_turn(far, members, cx),
             None => !cx.spares_queue(peer),
         }
     }

@@ -85,19 +85,21 @@ impl RepairHandler<'_> {
 
     /// Sends a summary of a topic that differs, if it is that peer's turn.
     pub(crate) fn offer(&mut self, topic: Topic, peer: impl Fn(&Members) -> Option<&Record>) {
-        let member = peer(self.members).filter(|member| {
-            self.repair
-                .may_offer_to(&member.profile, topic, self.members, self.cx)
-        });
+        let member = peer(self.members).filter(|member| self.may_offer_to(member));
         if let Some(peer) = self.repair_peer(member) {
             self.send_summary(&peer, topic);
         }
     }
 
+    fn may_offer_to(&self, member: &Record) -> bool {
+        self.repair
+            .may_offer_to(&member.profile, self.members, self.cx)
+    }
+
     /// Handles the checksums on the direct ack of a probe.
     ///
     /// While a queue is suspected, members make few offers. One that has answered promptly is not behind that queue, so this
-    /// node asks it for its summaries.
+    /// node asks it for its summaries. Neighbours do not pass member updates on, so it asks for those in any site.
     #[inline]
     pub(crate) fn on_probe_ack(&mut self, theirs: Checksums, slot: Slot, round_trip: Duration) {
         let Some(topics) = self.compare(theirs, &move |members| members.get(slot)) else {
@@ -106,10 +108,14 @@ impl RepairHandler<'_> {
         let has_queue = |it: &Record| !self.cx.queue_delay(it.profile.position).is_zero();
         let has_queue = self.members.get(slot).is_some_and(has_queue);
         for topic in topics {
-            let asks = has_queue
+            let is_beside_queue = has_queue
                 && round_trip <= queueing_limit(self.cx) / 2
                 && !sites::is_far(slot, self.members, self.cx);
-            if !asks {
+            let lacks_turn = |member| !self.may_offer_to(member);
+            let needs_members = topic == Topic::Members
+                && round_trip <= self.cx.params.probe_timeout
+                && self.members.get(slot).is_some_and(lacks_turn);
+            if !(is_beside_queue || needs_members) {
                 self.offer(topic, |members| members.get(slot));
             } else if let Some(peer) = self.repair_peer(self.members.get(slot)) {
                 self.send_repair(&peer, topic, RepairStep::Continue, &[]);

@@ -96,6 +96,20 @@ fn sites_without_region_tags_heal_as_well() -> Result<(), Failure> {
     Ok(())
 }
 
+/// The members differ for as long as batches wait in the link's queue, so their repairs must not keep it full.
+#[test]
+fn repairs_of_the_members_keep_no_link_full() -> Result<(), Failure> {
+    let untagged = [
+        ("cluster.region_tags", "false"),
+        ("cluster.nodes", "120"),
+        ("network.regions.nodes", "[60, 60]"),
+    ];
+    let healing = two_sites_with(&untagged).measure_healing(Backlog::Events, 500, 16_000, 9)?;
+    assert!(healing.backlog.is_some_and(|it| it < 120.0), "{healing:?}");
+    assert_eq!(healing.failures + healing.missed, 0, "{healing:?}");
+    Ok(())
+}
+
 #[test]
 fn senders_that_ignore_a_full_link_fail_no_member_of_a_large_cluster() {
     let flood = "[{ every = '8ms', from = '10s', until = '20s', event = { nodes = '0..3', payload = 400 } }]";

@@ -1,45 +1,42 @@
 //! Repair between the two sides of a healed partition.
 
 use super::*;
-use crate::context::delay::{Place, Seen};
-use crate::repair::Applied;
+use crate::member::Slot;
 use crate::wire::message::Topic;
 
-#[test]
-fn member_updates_take_turns_only_while_a_backlog_arrives() {
-    let mut cluster = Cluster::joined(24, Config::lan());
+/// The members on the other side.
+const FAR: core::ops::Range<Slot> = 20..40;
+
+/// Returns the far members to which a node sends anything after their acks have shown that a topic differs.
+fn contacted_after(round_trip: Duration, topic: Topic) -> usize {
+    let mut cluster = Cluster::joined(40, Config::lan());
+    cluster.run(2 * SECOND);
     let node = &mut cluster.nodes[0];
-    let far = 12..24;
     node.cx.on_refutation();
-    for slot in far.clone() {
-        node.cx.on_return(slot, 24);
+    for slot in FAR {
+        node.cx.on_return(slot, 40);
     }
 
-    let offers_to_all = |node: &Node, topic| {
-        far.clone().all(|slot| {
-            let peer = &node.members.get(slot).expect("it has joined").profile;
-            node.repair
-                .may_offer_to(peer, topic, &node.members, &node.cx)
-        })
+    let mut theirs = node.repair_handler().checksums();
+    theirs.topics[topic as usize] = theirs.topics[topic as usize].wrapping_add(1);
+    let is_contacted = |slot: &Slot| {
+        node.repair_handler()
+            .on_probe_ack(theirs, *slot, round_trip);
+        let peer = &node.members.get(*slot).expect("it has joined").profile;
+        node.broadcast.is_sending(peer.id)
     };
-    assert!(offers_to_all(node, Topic::Members));
-    assert!(!offers_to_all(node, Topic::Events));
+    FAR.filter(is_contacted).count()
+}
 
-    for peer in [12, 13] {
-        node.cx.now = node.cx.now + SECOND;
-        let member = &node.members.get(peer).expect("it has joined").profile;
-        let place = Place::of_member(peer, member, &node.cx);
-        node.cx.on_round_trip(place, SECOND, Seen::Nothing);
+#[test]
+fn far_members_that_answer_late_take_turns_for_any_repair() {
+    for topic in [Topic::Members, Topic::Events] {
+        assert!(contacted_after(SECOND, topic) < FAR.len() / 2, "{topic:?}");
     }
-    assert!(offers_to_all(node, Topic::Members));
+}
 
-    let piece = Applied {
-        bytes: 4_000,
-        is_truncated: true,
-        is_progress: true,
-        is_mostly_known: false,
-    };
-    let peer = node.members.get(12).expect("it has joined").profile.addr;
-    node.repair.on_delta(Topic::Events, peer, piece, &node.cx);
-    assert!(!offers_to_all(node, Topic::Members));
+#[test]
+fn a_far_member_that_answers_in_time_needs_no_turn_for_member_updates() {
+    assert_eq!(contacted_after(SECOND / 4, Topic::Members), FAR.len());
+    assert!(contacted_after(SECOND / 4, Topic::Events) < FAR.len() / 2);
 }
