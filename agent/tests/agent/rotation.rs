@@ -129,6 +129,9 @@ fn a_query_names_the_key_of_a_member_that_it_cannot_reach() {
     let file = scratch.write("keyring", &format!("[\"{OLD}\"]"));
     let join = format!("-join={}", asker.ip);
     let other = crate::containers::start("b", &["-keyring-file", &file, &join]);
+    for agent in [&asker, &other] {
+        agent.wait_for_members(&[("a", "alive"), ("b", "alive")]);
+    }
     scratch.write("keyring", r#"["BBBBBBBBBBBBBBBBBBBBBA=="]"#);
     other.run(Which::Ours, "reload", &[]);
     eventually("the reason", || {
