@@ -6,9 +6,11 @@ use core::time::Duration;
 
 use super::Node;
 use crate::batch::SMALL_CLUSTER;
+use crate::context::delay::{Step, Warning};
 use crate::keyring::report::KeyOperation;
+use crate::member::region_at;
 use crate::membership::Members;
-use crate::membership::table::record::Record;
+use crate::membership::table::record::{Record, State};
 use crate::wire::message::{
     Checksums, Class, Fragment, Hop, HopAck, Message, Payload, RawName, SerfMessage, Topic,
 };
@@ -54,19 +56,68 @@ impl Node {
             });
         }
         // A small cluster needs no warning, because each node soon gets a late ack itself.
-        if members > SMALL_CLUSTER
-            && let Some(lag) = self.cx.take_lag_warning(members)
-        {
-            self.send_delay(lag, |from, millis, seq| Payload::LagWarning {
-                from,
-                millis,
-                seq,
-            });
+        if members > SMALL_CLUSTER && self.cx.has_found_full_link() {
+            self.on_full_link(members);
         }
     }
 
     #[cold]
-    fn send_delay(&mut self, delay: Duration, payload: fn(RawName<'_>, u32, u32) -> Payload<'_>) {
+    fn on_full_link(&mut self, members: usize) {
+        match self.cx.take_step(self.own_region(), members) {
+            Some(Step::Sample(region)) => self.sample_region(region),
+            Some(Step::Warn(Warning { region, lag })) => {
+                self.send_delay(lag, |from, millis, seq| Payload::LagWarning {
+                    from,
+                    millis,
+                    seq,
+                    region: Some(region),
+                });
+            }
+            None => {}
+        }
+    }
+
+    /// Pings as many members of a region as a probe has helpers. A prompt ack of any ends the delay of that site.
+    fn sample_region(&mut self, region: u16) {
+        let cx = &mut self.cx;
+        for _ in 0..cx.params.indirect_checks {
+            let seq = cx.take_seq();
+            let is_eligible = |_, it: &Record| {
+                it.state() == State::Alive
+                    && region_at(it.profile.position) == region
+                    && cx.peer_delay(it.profile.addr).is_zero()
+            };
+            let key = cx.id() ^ u64::from(seq);
+            if let Some(record) = self.members.random(key, cx, is_eligible) {
+                cx.ping(seq, &record.profile.name, cx.dest(&record.profile));
+            }
+        }
+    }
+
+    /// Handles a warning. A member in another region has other links, so its warning names no site for this node.
+    #[cold]
+    fn on_lag_warning(&mut self, from: RawName<'_>, millis: u32, region: Option<u16>) {
+        if let Some(sender) = self.members.named(from).filter(|_| self.cx.batches) {
+            let own = self.own_region();
+            let is_near = region_at(sender.profile.position) == own;
+            let warning = Warning {
+                region: region.filter(|_| is_near).unwrap_or(own),
+                lag: Duration::from_millis(millis.into()),
+            };
+            self.cx.on_warning(warning, own);
+        }
+    }
+
+    fn own_region(&self) -> u16 {
+        region_at(self.members.own(&self.cx).profile.position)
+    }
+
+    #[cold]
+    fn send_delay(
+        &mut self,
+        delay: Duration,
+        payload: impl FnOnce(RawName<'_>, u32, u32) -> Payload<'_>,
+    ) {
         if self.cx.batches && self.cx.is_running() {
             let name = self.cx.name.clone();
             let millis = delay.as_millis().try_into().unwrap_or(u32::MAX);
@@ -141,11 +192,12 @@ impl Node {
                 self.direct
                     .on_linked_message(&message, kind, ack_to, members, links, cx);
             }
-            Some(Payload::LagWarning { from, millis, .. }) => {
-                if cx.batches && members.named(from).is_some() {
-                    cx.on_lag_warning(Duration::from_millis(millis.into()));
-                }
-            }
+            Some(Payload::LagWarning {
+                from,
+                millis,
+                region,
+                ..
+            }) => self.on_lag_warning(from, millis, region),
             Some(Payload::Ailing { from, millis, .. }) => {
                 if cx.batches
                     && let Some(peer) = members.named(from).map(|it| it.profile.id)

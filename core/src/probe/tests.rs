@@ -58,7 +58,7 @@ fn a_probe_succeeds_with_a_timely_ack_and_fails_without_one() {
 fn in_an_outage_only_a_late_ack_delays_the_next_probe() {
     let interval_after = |round_trip| {
         let mut cx = Cx::alone(Config::lan());
-        cx.on_lag_warning(cx.params.probe_interval * 2);
+        cx.warn_of_own_site(cx.params.probe_interval * 2);
         cx.on_outage();
         let members = two();
         let mut detector = Detector::new(&cx.params, [1; 32]);

@@ -60,6 +60,24 @@ fn two_members_that_pause_together_hardly_delay_the_detection_of_a_third() {
 }
 
 #[test]
+fn distant_members_in_every_region_cause_no_warning_that_delays_a_detection() {
+    let sick: Vec<_> = (4..200).step_by(10).collect();
+    let text = format!(
+        "lasts = '25s'
+        cluster = {{ nodes = 200, joined = true, region_tags = true }}
+        network.regions.nodes = ['34%', '33%', '33%']
+        network.regions.distances = [['0s', '2ms', '2ms'], ['2ms', '0s', '2ms'], ['2ms', '2ms', '0s']]
+        expect = {{ detected_within = '15s', except = {sick:?} }}
+        work = [{{ every = '200ms', until = '20s', event.nodes = '0..200' }}]
+        fault = [
+            {{ at = '5s', power_off.nodes = 1 }},
+            {{ at = '12s', link = {{ side = {sick:?}, latency = '300ms' }} }},
+        ]"
+    );
+    holds(&text, 2);
+}
+
+#[test]
 fn members_that_have_resumed_together_do_not_delay_the_next_detection() {
     let text = "lasts = '35s'
         cluster = { nodes = 60, joined = true }

@@ -110,20 +110,31 @@ fn repairs_of_the_members_keep_no_link_full() -> Result<(), Failure> {
     Ok(())
 }
 
-#[test]
-fn senders_that_ignore_a_full_link_fail_no_member_of_a_large_cluster() {
+fn assert_that_a_flood_fails_no_member(bytes_per_second: &str, seed: u64) {
     let flood = "[{ every = '8ms', from = '10s', until = '20s', event = { nodes = '0..3', payload = 400 } }]";
     let report = two_sites_with(&[
         ("lasts", "60s"),
         ("cluster.joined", "true"),
         ("cluster.nodes", "120"),
         ("network.regions.nodes", "[60, 60]"),
-        ("network.regions.bytes_per_second", "32000"),
+        ("network.regions.bytes_per_second", bytes_per_second),
         ("work", flood),
     ])
-    .run(0);
+    .run(seed);
     assert!(report.held(), "{report}");
     assert_eq!(report.tally("running nodes taken for failed"), Some(0));
+}
+
+#[test]
+fn senders_that_ignore_a_full_link_fail_no_member_of_a_large_cluster() {
+    assert_that_a_flood_fails_no_member("32000", 0);
+}
+
+#[test]
+fn a_link_that_drops_all_acks_to_some_nodes_fails_no_member() {
+    for seed in [2, 3] {
+        assert_that_a_flood_fails_no_member("16000", seed);
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! Evidence about a peer applies to that peer. A late ack lengthens the timeouts towards its sender, and a prompt one
 //! ends that. Late acks count for other members only where they may share a link:
 //!
-//! - for a whole site, from the late acks of two of its members until a prompt ack of any;
+//! - for a whole site, from the late acks of two of its members, or a warning of them, until a prompt ack of any;
 //! - for repair within a site, and for the links and the searches towards its silent members, just after one has become late;
 //! - for the other side of a partition that has just healed;
 //! - for the probes, suspicions and bursts towards every member, during an outage.
@@ -13,7 +13,7 @@
 //! - `records`: the late peers, and the sites
 //! - `ailing`: this node's own health, and what members declare of theirs
 //! - `network`: the last three of these cases
-//! - `warnings`: the delay that other nodes have measured
+//! - `warnings`: the delay of a site that other nodes have measured
 //! - `relays`: the delay of an overloaded relay
 //! - `pings`: the times of pings, for acks that are no longer awaited
 //! - `allowance`: a delay that ends unless it is confirmed
@@ -37,9 +37,10 @@ use serf_derive::Saved;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::ailing::Ailing;
-use self::allowance::{Allowance, SharedDelay};
+use self::allowance::SharedDelay;
 use self::pings::TimedPings;
 use self::records::Records;
+pub(crate) use self::warnings::{Step, Warning};
 use super::Cx;
 use super::peer::Peer;
 use super::timers::Timer;
@@ -118,8 +119,6 @@ pub(crate) struct Delays {
     /// When many members were last suspects at once.
     outage_at: Option<Instant>,
     ailing: Ailing,
-    /// The delay of which this node or another has warned.
-    warned: Allowance,
     /// When an ack last arrived in time.
     prompt_at: Instant,
     relays: SharedDelay,
@@ -246,11 +245,16 @@ impl Cx {
     /// Returns the round trip to assume for a peer that has not answered yet. A tagged region that has not been probed counts
     /// as distant, because early timeouts would flood a slow link with copies.
     pub(crate) fn usual_round_trip(&self, to: Place) -> Duration {
-        let guess = match to.region {
+        self.usual_round_trip_of(to.region)
+    }
+
+    #[inline]
+    fn usual_round_trip_of(&self, region: u16) -> Duration {
+        let guess = match region {
             UNTAGGED => Duration::ZERO,
             _ => self.params.probe_timeout / 4,
         };
-        self.delays.records.round_trip(to.region).unwrap_or(guess)
+        self.delays.records.round_trip(region).unwrap_or(guess)
     }
 
     /// Returns how long an ack from a peer may take because of queues. It is zero unless acks have been late.

@@ -75,8 +75,8 @@ impl Cx {
     /// Returns the longest delay that several peers have shown, here or to another node.
     #[inline]
     pub(super) fn shared_delay(&self) -> Duration {
-        let warned = self.delays.warned.at(self.now);
-        self.delays.records.shared(self.now).max(warned)
+        let records = &self.delays.records;
+        records.shared(self.now).max(records.warned(self.now))
     }
 
     /// Returns `true` if the delay of some peers may be that of others in their site which answer promptly.

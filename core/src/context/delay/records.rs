@@ -29,6 +29,10 @@ struct Site {
     /// The delay of the latest acks that have waited although their senders were not known to be late. A prompt ack does
     /// not end it, because only some members may be behind that queue.
     queue: Allowance,
+    /// The delay of which this node or another has warned.
+    warned: Allowance,
+    /// When random members were pinged to test its delay, unless any member has answered promptly since.
+    sampled_at: Option<Instant>,
 }
 
 /// A peer whose last ack was late.
@@ -69,6 +73,31 @@ impl Records {
     pub(super) fn queue_of_site(&self, region: u16, now: Instant) -> Duration {
         self.site(region)
             .map_or(Duration::ZERO, |site| site.queue.at(now))
+    }
+
+    pub(super) fn warned_of(&self, region: u16, now: Instant) -> Duration {
+        self.site(region)
+            .map_or(Duration::ZERO, |site| site.warned.at(now))
+    }
+
+    /// Returns the longest delay of which any site has a warning.
+    pub(super) fn warned(&self, now: Instant) -> Duration {
+        let delays = self.sites.iter().map(|site| site.warned.at(now));
+        delays.max().unwrap_or_default()
+    }
+
+    /// Returns the sites whose usual round trip is at most `round_trip`.
+    pub(super) fn sites_within(&self, round_trip: Duration) -> impl Iterator<Item = u16> {
+        let is_within = move |site: &&Site| site.round_trip <= round_trip;
+        self.sites.iter().filter(is_within).map(|site| site.region)
+    }
+
+    /// Returns for how long no sample of a site has answered promptly. Returns `None` if there is none, and one begins now.
+    pub(super) fn sample(&mut self, region: u16, now: Instant) -> Option<Duration> {
+        let site = self.sites.iter_mut().find(|site| site.region == region)?;
+        let age = site.sampled_at.map(|at| now.since(at));
+        site.sampled_at.get_or_insert(now);
+        age
     }
 
     pub(super) fn has_peers(&self) -> bool {
@@ -112,6 +141,8 @@ impl Records {
                 round_trip,
                 delay: SharedDelay::default(),
                 queue: Allowance::default(),
+                warned: Allowance::default(),
+                sampled_at: None,
             });
             self.sites.len() - 1
         });
@@ -178,6 +209,34 @@ impl Records {
         self.derive_shared(now);
     }
 
+    /// Allows a whole site at least `delay`, which another node has measured. A new record begins with the `usual` round trip.
+    pub(super) fn on_slow_site(
+        &mut self,
+        region: u16,
+        delay: Duration,
+        usual: Duration,
+        now: Instant,
+        probe_interval: Duration,
+    ) {
+        let allowance = &mut self.site_mut(region, usual).delay.allowance;
+        let delay = delay.max(allowance.at(now));
+        allowance.raise(delay, memory_of(delay, probe_interval), now);
+        self.derive_shared(now);
+    }
+
+    /// Remembers the warning of a site's delay for the time of `memory`. A new record begins with the `usual` round trip.
+    pub(super) fn on_warning(
+        &mut self,
+        region: u16,
+        delay: Duration,
+        usual: Duration,
+        memory: Duration,
+        now: Instant,
+    ) {
+        let site = self.site_mut(region, usual);
+        site.warned.raise(delay, memory, now);
+    }
+
     /// Notes that an ack from a site has met a queue of `delay`. A new record begins with the `usual` round trip.
     #[cold]
     pub(super) fn on_queue(
@@ -197,7 +256,10 @@ impl Records {
     pub(super) fn on_prompt_ack(&mut self, from: Place, now: Instant) -> bool {
         let mut sites = self.sites.iter_mut();
         let site = sites.find(|site| site.region == from.region);
-        let delay = site.map(|site| core::mem::take(&mut site.delay));
+        let delay = site.map(|site| {
+            site.sampled_at = None;
+            core::mem::take(&mut site.delay)
+        });
         let was_slow = delay.is_some_and(|delay| !delay.allowance.at(now).is_zero());
         if self.peers.remove(&from.addr.into()).is_some() || was_slow {
             self.derive_shared(now);

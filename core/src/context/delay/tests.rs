@@ -240,12 +240,81 @@ fn a_node_warns_of_a_lag_that_lasts_and_not_of_the_late_acks_that_end_a_pause() 
     let mut cx = after(&[(place(0, 1), LATE), (place(0, 2), LATE)]);
     cx.on_outage();
     cx.now = cx.now + cx.params.probe_timeout;
-    cx.on_round_trip(place(0, 3), PROMPT, Seen::Nothing);
-    assert_eq!(cx.take_lag_warning(100), None);
+    assert_eq!(step(&mut cx), None);
 
     cx.on_round_trip(place(0, 1), LATE, Seen::Nothing);
+    assert_eq!(step(&mut cx), Some(warning_of(0)));
+}
+
+/// Returns the step of a node in region 0, after a prompt ack from that region.
+fn step(cx: &mut Cx) -> Option<Step> {
     cx.on_round_trip(place(0, 3), PROMPT, Seen::Nothing);
-    assert_eq!(cx.take_lag_warning(100), Some(LATE * 2));
+    cx.has_found_full_link().then(|| cx.take_step(0, 100))?
+}
+
+fn warning_of(region: u16) -> Step {
+    let lag = LATE * 2;
+    Step::Warn(Warning { region, lag })
+}
+
+/// Returns a node in region 0 whose acks from region 1 have been late for a while.
+fn behind_a_full_link(usual_round_trip: Duration) -> Cx {
+    let mut cx = Cx::alone(Config::lan());
+    cx.on_probe_round_trip(place(1, 1), usual_round_trip);
+    for host in 1..=3 {
+        cx.now = cx.now + cx.params.probe_timeout;
+        cx.on_round_trip(place(1, host), LATE, Seen::Nothing);
+    }
+    cx
+}
+
+#[test]
+fn a_node_warns_once_of_another_site_whose_sample_does_not_answer_in_time() {
+    let mut cx = behind_a_full_link(PROMPT);
+    assert_eq!(step(&mut cx), Some(Step::Sample(1)));
+    assert_eq!(step(&mut cx), None);
+    cx.now = cx.now + cx.params.probe_timeout;
+    assert_eq!(step(&mut cx), Some(warning_of(1)));
+    assert_eq!(step(&mut cx), None);
+}
+
+#[test]
+fn a_sample_that_has_answered_justifies_no_later_warning() {
+    let mut cx = behind_a_full_link(PROMPT);
+    assert_eq!(step(&mut cx), Some(Step::Sample(1)));
+    for (host, round_trip) in [(4, PROMPT), (5, LATE), (6, LATE)] {
+        cx.now = cx.now + cx.params.probe_timeout;
+        cx.on_round_trip(place(1, host), round_trip, Seen::Nothing);
+    }
+    assert_eq!(step(&mut cx), Some(Step::Sample(1)));
+}
+
+#[test]
+fn no_node_warns_of_a_site_that_is_always_late() {
+    assert_eq!(step(&mut behind_a_full_link(LATE)), None);
+}
+
+#[test]
+fn a_node_that_may_be_the_cause_warns_of_no_site() {
+    let mut cx = behind_a_full_link(PROMPT);
+    cx.on_round_trip(place(0, 1), LATE, Seen::Nothing);
+    assert_eq!(step(&mut cx), None);
+
+    let mut cx = behind_a_full_link(PROMPT);
+    cx.on_declaration(cx.addr, PROMPT);
+    assert_eq!(step(&mut cx), None);
+}
+
+#[test]
+fn a_warning_counts_for_its_site_until_any_of_its_members_is_prompt() {
+    let mut cx = Cx::alone(Config::lan());
+    let (region, lag) = (1, LATE);
+    cx.on_warning(Warning { region, lag }, 0);
+    let lags = |cx: &Cx| [0, 1, 2].map(|region| cx.lag(place(region, 9)));
+    assert_eq!(lags(&cx), [Duration::ZERO, LATE * 2, Duration::ZERO]);
+
+    cx.on_round_trip(place(1, 1), PROMPT, Seen::Nothing);
+    assert_eq!(lags(&cx), [Duration::ZERO; 3]);
 }
 
 #[test]

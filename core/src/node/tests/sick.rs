@@ -73,6 +73,7 @@ fn warnings_of_a_lag_delay_no_isolated_failure() {
                 from: (&from).into(),
                 millis: 4_000,
                 seq: 0,
+                region: None,
             });
     }
     cluster.down.insert(7);

@@ -217,7 +217,7 @@ fn in_long_round(members: &[usize]) -> Cluster {
     let node = &mut cluster.nodes[0];
     node.handle_tick(cluster.now);
     node.cx.on_outage();
-    node.cx.on_lag_warning(SECOND);
+    node.cx.warn_of_own_site(SECOND);
     receive(&mut cluster, 0, members, VERDICT);
     cluster
 }

@@ -114,6 +114,9 @@ pub(crate) enum Payload<'a> {
         millis: u32,
         /// Keeps forwarders from dropping an equal warning as a duplicate.
         seq: u32,
+        /// The hash of the region that lags. Versions before 0.1.6 omit and ignore this.
+        #[serde(deserialize_with = "trailing", skip_serializing_if = "Option::is_none")]
+        region: Option<u16>,
     },
     /// The receiver will not handle the message or request with this id. Versions before 0.1.6 skip this.
     Refusal {
