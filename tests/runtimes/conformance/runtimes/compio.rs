@@ -12,8 +12,10 @@ pub enum Compio {}
 
 impl Runtime for Compio {
     fn run(test: impl Future<Output = ()>) {
-        let runtime = compio::runtime::Runtime::new();
-        runtime.expect("compio starts").block_on(test);
+        let runtime = compio::runtime::Runtime::new().expect("compio starts");
+        runtime.block_on(test);
+        // compio 0.17 frees a cancelled wait only when it polls. One that is left keeps the runtime's event descriptor open.
+        runtime.poll_with(Some(Duration::ZERO));
     }
 
     async fn bind_with_events(options: Options) -> Result<(Handle, Events), BindError> {
