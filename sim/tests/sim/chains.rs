@@ -138,3 +138,19 @@ fn a_response_that_comes_too_late_shows_the_timeout() {
     let (_, text) = explained(2, keys);
     assert!(text.contains("20.050 s  node-0 ends the query"), "{text}");
 }
+
+#[test]
+fn a_copy_is_dropped_only_if_the_receiver_lacks_the_key_that_was_used() {
+    for (key, is_dropped) in [("old", false), ("other", true)] {
+        let faults = format!(
+            "cluster.keys = ['old']
+             network.latency = '40ms'
+             fault = [
+                 {{ at = '1s', keys = {{ nodes = 0, ring = ['new', 'old'] }} }},
+                 {{ at = '19900ms', keys = {{ nodes = 1, ring = ['{key}'] }} }},
+             ]"
+        );
+        let (_, text) = explained(2, &format!("{faults}\n{EVENTS}"));
+        assert_eq!(text.contains("lacks the key"), is_dropped, "{text}");
+    }
+}

@@ -56,6 +56,17 @@ pub(super) fn plaintext(world: &World, node: usize, bytes: &[u8], is_stream: boo
     opened.map(<[u8]>::to_vec).unwrap_or(bytes)
 }
 
+/// Returns `true` if no key of `to` opens a datagram that `from` has encrypted. A sender need not use its primary key.
+pub(super) fn lacks_key(world: &World, from: usize, to: usize, bytes: &[u8]) -> bool {
+    let label = &world.hosts[from].identity.label;
+    let sealed = &bytes[label.check(bytes).unwrap_or(0)..];
+    let opens = |node| {
+        let sealer = Sealer::new(world.node(node)?.keyring()?);
+        Some(sealer.open_packet(&mut sealed.to_vec(), label).is_ok())
+    };
+    opens(to) == Some(false) && opens(from) == Some(true)
+}
+
 /// Visits the contents of a datagram that `node` has sent, in either wire format.
 pub(super) fn datagram(world: &World, node: usize, bytes: &[u8], visit: &mut Visit<'_>) {
     let open = |bytes: &[u8]| plaintext(world, node, bytes, false);

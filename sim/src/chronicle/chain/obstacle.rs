@@ -49,16 +49,12 @@ impl Obstacle {
         })
     }
 
-    /// Returns what keeps a node from reading a packet of `from` now.
-    pub(super) fn at_receiver(world: &World, from: usize, node: usize) -> Option<Self> {
+    /// Returns what keeps a node from reading a packet now.
+    pub(super) fn at_receiver(world: &World, node: usize, lacks_key: bool) -> Option<Self> {
         let host = &world.hosts[node];
-        let keyring = |node| world.node(node)?.keyring();
-        let keyrings = keyring(from).zip(keyring(node));
         match host.state {
             State::Down | State::Left => Some(Self::Down(node)),
-            _ if keyrings.is_some_and(|(theirs, own)| !own.keys().contains(theirs.primary())) => {
-                Some(Self::Key)
-            }
+            _ if lacks_key => Some(Self::Key),
             State::Paused => Some(Self::Paused(node)),
             State::Running if host.blocked => Some(Self::Blocked(node)),
             State::Running => host.slowed.then_some(Self::Slow(node)),
@@ -69,7 +65,11 @@ impl Obstacle {
     pub(super) fn of_stream(world: &World, from: usize, to: usize) -> Option<Self> {
         let passes = |from, to| world.network.passes(from, to, Traffic::Streams);
         if passes(from, to) && passes(to, from) {
-            Self::at_receiver(world, from, to)
+            let keys = |node| Some(world.node(node)?.keyring()?.keys());
+            let lacks_key = keys(from)
+                .zip(keys(to))
+                .is_some_and(|(theirs, own)| !theirs.iter().any(|key| own.contains(key)));
+            Self::at_receiver(world, to, lacks_key)
         } else {
             Some(Self::Partition)
         }

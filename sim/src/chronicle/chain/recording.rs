@@ -157,7 +157,9 @@ impl Recording {
         if let Some(packet) = equal.and_then(VecDeque::pop_front) {
             let step = &mut self.packets[packet].step;
             step.arrived = Some(seconds(seen.at));
-            step.obstacle = Obstacle::at_receiver(seen.world, from, seen.node).or(step.obstacle);
+            let lacks_key = dissect::lacks_key(seen.world, from, seen.node, bytes);
+            step.obstacle =
+                Obstacle::at_receiver(seen.world, seen.node, lacks_key).or(step.obstacle);
             step.is_lost = step.obstacle.is_some_and(Obstacle::is_fatal);
             self.await_fate(seen, packet);
         }
