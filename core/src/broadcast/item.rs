@@ -7,7 +7,7 @@ use serf_derive::Saved;
 use super::ring::Sector;
 use crate::action::CommandId;
 use crate::time::Instant;
-use crate::wire::message::{Class, Topic};
+use crate::wire::message::{Class, Payload, Topic};
 
 /// The size of a subtree that may be left to repair when there are no links to spare.
 const FEW_MEMBERS: u32 = 64;
@@ -75,6 +75,10 @@ impl Item {
     /// Returns true if one of the last two copies of this item was in the packet with the number `seq`.
     pub(super) fn was_sent_in(&self, seq: u32) -> bool {
         self.attempts > 0 && self.packets.contains(&seq)
+    }
+
+    pub(super) fn is_batch(&self) -> bool {
+        Payload::decode(&self.payload).is_some_and(|it| it.is_batch())
     }
 
     /// Returns true for a copy that bypasses a forwarder and covers few, distant members. Behind a partition there is

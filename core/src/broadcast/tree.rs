@@ -67,8 +67,8 @@ pub(super) fn cover(
             children.extend(cover(rest, &copy, ring, links, cx));
         }
         copy.is_near = copy.is_bypass && ring.distance(members.start, cx.me) <= NEAR;
-        // A silent suspect is probably dead, and otherwise recovers by repair.
-        if child.state() == State::Alive || !is_silent(child, links) {
+        // Behind a partition, each batch would be queued for hundreds of silent suspects.
+        if child.state() == State::Alive || !is_silent(child, links) || !item.is_batch() {
             let own_site = site(child.profile.position);
             let is_entry = copy.members > 0 && site(ring.position(members.start + 1)) == own_site;
             children.push(Child {

@@ -11,7 +11,6 @@ use crate::context::Cx;
 use crate::context::delay::Place;
 use crate::limits::{LIFETIME_PROBES, SMALL_PACKET};
 use crate::time::Instant;
-use crate::wire::message::Payload;
 
 /// Transmissions after which an item is dropped.
 const MAX_ATTEMPTS: u8 = 8;
@@ -31,9 +30,7 @@ impl Link {
             return Some(oldest.sent);
         }
         // In a partition, a forwarder sends directly to hundreds of silent peers with each batch.
-        let is_spare = |it: &Item| {
-            it.is_bypass && Payload::decode(&it.payload).is_some_and(|it| it.is_batch())
-        };
+        let is_spare = |it: &Item| it.is_bypass && it.is_batch();
         if self.is_silent() && self.queue.front().is_some_and(is_spare) {
             return Some(oldest.sent + cx.time_of_probes(1));
         }

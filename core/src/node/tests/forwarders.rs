@@ -21,6 +21,19 @@ impl Cluster {
         let place = Place::of_member(slot, &record.profile, cx);
         cx.on_round_trip(place, round_trip, Seen::Nothing);
     }
+
+    /// Tells node `at` that node 1 suspects node `of`.
+    fn give_suspicion(&mut self, at: usize, of: usize) {
+        let Node { members, cx, .. } = &mut self.nodes[at];
+        let (suspect, accuser) = (name(of), name(1));
+        let known = members.named((&suspect).into()).expect("a member");
+        let accusation = Accusation {
+            incarnation: known.incarnation,
+            name: (&suspect).into(),
+            from: (&accuser).into(),
+        };
+        let _ = members.on_suspect(&accusation, cx);
+    }
 }
 
 #[test]
@@ -96,17 +109,22 @@ fn a_suspect_between_two_late_members_does_not_leave_them_the_range() {
         cluster.give_ack(0, late, 2 * SECOND);
         cluster.give_ack(0, SIZE - 1, Duration::ZERO);
     }
-    let Node { members, cx, .. } = &mut cluster.nodes[0];
-    let (suspect, accuser) = (name(2), name(1));
-    let known = members.named((&suspect).into()).expect("a member");
-    let accusation = Accusation {
-        incarnation: known.incarnation,
-        name: (&suspect).into(),
-        from: (&accuser).into(),
-    };
-    let _ = members.on_suspect(&accusation, cx);
+    cluster.give_suspicion(0, 2);
     cluster.down.extend([1, 3]);
     cluster.send(0, "0");
     cluster.run(AT_ONCE);
     assert!((4..SIZE).all(|at| cluster.has_numbered(at, 1)));
+}
+
+#[test]
+fn a_silent_suspect_that_returns_gets_its_events_without_repair() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.sever(0..2, 2..3);
+    cluster.send(0, "0");
+    cluster.run(5 * AT_ONCE);
+    cluster.give_suspicion(0, 2);
+    cluster.send(0, "1");
+    cluster.mend();
+    cluster.run(5 * AT_ONCE);
+    assert!(cluster.has_numbered(2, 2));
 }
