@@ -196,7 +196,7 @@ impl Broadcast {
         items
     }
 
-    /// Forwards an item to its sector, and returns how many members that covers.
+    /// Forwards an item to its sector, and returns how many members the parent need not cover.
     fn forward(&mut self, received: &HopItem<'_>, members: &Members, cx: &mut Cx) -> usize {
         let HopItem { span, payload, .. } = *received;
         // Each batch changes the ring, and a leaf should not sort it again just to find no children.
@@ -219,6 +219,10 @@ impl Broadcast {
             let mut item = item(payload, cx);
             item.is_forwarded = true;
             tree::cover(sector, &item, ring, &mut self.links, cx);
+            // The parent covers the sector too, except with batches: a partition would double those.
+            if !item.is_batch() && tree::misses_child(sector, ring, &self.links, cx) {
+                return 0;
+            }
         }
         known
     }

@@ -144,6 +144,17 @@ fn is_far_from(sector: Sector, ring: RingView<'_>, links: &Links, cx: &Cx) -> bo
     (lagging > 1 && lagging * 2 >= children) || (timed_out > 1 && timed_out == children)
 }
 
+/// Returns true if a child in a sector has long been out of this node's reach, although it is no suspect. A member that is
+/// dead or paused would be one by now, so other members probably reach it.
+pub(super) fn misses_child(sector: Sector, ring: RingView<'_>, links: &Links, cx: &Cx) -> bool {
+    let is_cut = |link: &Link| link.is_cut(cx);
+    let is_missed = |(members, _): &(Range<usize>, u64)| {
+        let child = ring.get(members.start);
+        child.state() == State::Alive && links.get(child.profile.id).is_some_and(is_cut)
+    };
+    links.active().any(is_cut) && ring.split(sector).iter().any(is_missed)
+}
+
 /// Returns true if one of its `successors` is a clearly better forwarder than `child`. Comparing neighbours
 /// tells a slow member from a distant one.
 fn is_slower<'a>(

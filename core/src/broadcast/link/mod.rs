@@ -20,7 +20,7 @@ use super::item::Item;
 use crate::context::Cx;
 use crate::context::delay::Place;
 use crate::context::peer::Peer;
-use crate::limits::{MAX_QUEUED_BYTES, SMALL_PACKET};
+use crate::limits::{LIFETIME_PROBES, MAX_QUEUED_BYTES, SMALL_PACKET};
 use crate::time::Instant;
 use crate::wire::message::{Class, Topic};
 
@@ -312,6 +312,11 @@ impl Link {
 
     pub(super) const fn is_silent(&self) -> bool {
         self.timeouts >= SILENT_TIMEOUTS
+    }
+
+    /// Returns `true` if the peer has answered nothing for the whole lifetime of an item.
+    pub(super) fn is_cut(&self, cx: &Cx) -> bool {
+        self.is_silent() && self.response_time(cx.now) > cx.time_of_probes(LIFETIME_PROBES)
     }
 
     /// Returns `true` if several large packets are in flight.

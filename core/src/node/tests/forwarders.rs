@@ -66,6 +66,21 @@ fn a_forwarder_that_was_cut_off_from_its_children_hands_its_range_back() {
 }
 
 #[test]
+fn a_member_that_only_its_forwarder_cannot_reach_gets_events_from_the_parent() {
+    let config = Config {
+        indirect_checks: 0,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(SIZE, config);
+    cluster.sever(1..2, 2..3);
+    cluster.send(0, "0");
+    cluster.run(6 * SECOND);
+    cluster.send(0, "1");
+    cluster.run(AT_ONCE);
+    assert!(cluster.has_numbered(2, 2));
+}
+
+#[test]
 fn a_child_that_declares_itself_ailing_loses_the_ranges_in_flight() {
     let mut cluster = Cluster::joined(SIZE, Config::lan());
     cluster.deaf.insert((0, 1));
