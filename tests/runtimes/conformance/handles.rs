@@ -88,6 +88,9 @@ pub async fn only_a_join_with_replay_delivers_old_user_events<R: Runtime>() {
         other.counters.user_events == 1 && old.queues.events.depth + other.queues.events.depth == 0
     })
     .await;
+    // If another push/pull overtakes the join, the event is judged by its age, which omits the time in transit.
+    // That age is an input of the test, and not a wait for anything.
+    R::sleep(Duration::from_secs(2)).await;
     let joined = plain.join(&seeds).await.unwrap();
     assert_eq!(joined.failed, []);
     let joined = replaying.join_replaying(&seeds).await.unwrap();
