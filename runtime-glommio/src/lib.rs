@@ -65,6 +65,9 @@
 //! does not build against musl, and its build script needs `git`. If it fails on `struct open_how` with a recent glibc,
 //! the reported workaround is `CFLAGS="-D_GNU_SOURCE -include linux/openat2.h"`.
 //!
+//! On an overloaded host, glommio can go to sleep although a task is ready. Each node and each call of [`attach`]
+//! therefore wakes its executor four times a second, even when it is idle.
+//!
 //! # Licence
 //!
 //! glommio's dependency `bitmaps` is under the Mozilla Public License 2.0. All others have
@@ -78,6 +81,8 @@ mod handle;
 mod sockets;
 #[cfg(target_os = "linux")]
 mod tasks;
+#[cfg(target_os = "linux")]
+mod watchdog;
 
 #[cfg(target_os = "linux")]
 use serf_runtime::adapter::{Resolver, Started, start};
@@ -120,7 +125,7 @@ pub async fn bind_with_events(options: Options) -> Result<(LocalHandle, Events),
         events,
         event_loop,
     } = start(Glommio, options, Resolver::system()).await?;
-    tasks::spawn(event_loop.run());
+    tasks::spawn(watchdog::watched(event_loop.run()));
     Ok((LocalHandle::new(handle), events))
 }
 
@@ -136,6 +141,6 @@ pub async fn bind_with_events(options: Options) -> Result<(LocalHandle, Events),
 #[must_use]
 pub fn attach(node: &Handle) -> LocalHandle {
     let (handle, serving) = adapter::attach(Glommio, node);
-    tasks::spawn(serving);
+    tasks::spawn(watchdog::watched(serving));
     LocalHandle::new(handle)
 }
