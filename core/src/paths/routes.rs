@@ -17,8 +17,8 @@ use crate::time::Instant;
 /// Detours at once. One that is evicted is found again when it is needed.
 const MAX_DETOURS: usize = 1024;
 
-/// Probe intervals after which a detour is dropped if nothing has arrived on it.
-const IDLE_PROBES: u32 = 120;
+/// Probe intervals for which a node remembers that a direct path has answered.
+const DIRECT_MEMORY_PROBES: u32 = 120;
 
 /// The tests of a new detour's direct path that follow each other quickly. It may only have lost packets.
 const QUICK_TESTS: u8 = 3;
@@ -246,24 +246,23 @@ impl Routes {
             .any(|entry| entry.route == Route::Stream)
     }
 
-    /// Drops idle detours, and returns a peer whose direct path is to be tested. There are two turns per
-    /// probe timeout, however many detours there are.
+    /// Returns a peer whose direct path is to be tested. There are two turns per probe timeout, however many detours there are.
+    ///
+    /// A detour does not expire. Nothing arrives on one that is needed in a single direction, however busy it is.
     pub(super) fn on_timer(&mut self, cx: &mut Cx) -> Option<Slot> {
         let mut tested = None;
         if self.next_turn <= cx.now {
             self.next_turn = cx.now + cx.params.probe_timeout / 2;
-            let idle = cx.params.probe_interval * IDLE_PROBES;
-            self.detours
-                .retain(|_, entry| cx.now.since(entry.heard) < idle);
+            let longest = cx.params.probe_interval * DIRECT_MEMORY_PROBES;
             let memory = if self.is_empty() {
                 cx.params.probe_timeout
             } else {
-                idle
+                longest
             };
             self.direct
                 .retain(|_, answered| cx.now.since(*answered) < memory);
             self.one_way
-                .retain(|_, confirmed| cx.now.since(*confirmed) < idle);
+                .retain(|_, confirmed| cx.now.since(*confirmed) < longest);
             self.has_lasting = self.detours.values().any(|entry| entry.is_lasting(cx));
             tested = self
                 .detours

@@ -99,6 +99,23 @@ fn the_searches_after_a_query_over_a_thin_link_seldom_fail_a_member() {
     assert!(failing.len() <= 1, "seeds {failing:?}");
 }
 
+/// Node 1 answers directly, so nothing ever arrives on the streams that lead to it.
+#[test]
+fn a_detour_that_only_one_direction_needs_lasts_as_long_as_its_fault() {
+    let scenario = "lasts = '300s'
+        cluster = { nodes = 20, joined = true }
+        expect.delivered_to_all_within = '200ms'
+        work = [{ every = '1s', from = '60s', until = '290s', event.payload = 100 }]
+        fault = [
+            { partition = { one_way = true, side = '2..19', other = [1] } },
+            { partition = { one_way = true, side = [0, 19], other = [1], traffic = 'datagrams' } },
+        ]";
+    for seed in 0..3 {
+        let report = Trial::parse(scenario).unwrap().run(seed);
+        assert!(report.held(), "{report}");
+    }
+}
+
 /// Each lost probe causes a batch, which crosses the bridge hundreds of times.
 #[test]
 fn a_bridge_between_scattered_halves_of_a_large_cluster_does_not_collapse() {
