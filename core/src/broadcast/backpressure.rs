@@ -3,10 +3,10 @@
 use core::time::Duration;
 
 use super::Broadcast;
-use super::congestion::queueing_limit;
 use super::link::Link;
 use super::tree::{self, Child};
 use crate::context::Cx;
+use crate::context::delay::queueing_limit;
 use crate::error::CommandError;
 use crate::limits::MAX_QUEUED_BYTES;
 use crate::membership::Members;

@@ -7,7 +7,6 @@ use core::time::Duration;
 
 use serf_derive::Saved;
 
-use crate::context::Cx;
 use crate::context::delay::TIMEOUT_MARGIN;
 use crate::time::Instant;
 
@@ -139,11 +138,6 @@ impl RoundTrip {
     pub(super) fn timeout_between_acks(&self) -> Duration {
         self.timeout().saturating_sub(self.shortest)
     }
-}
-
-/// Returns how long packets may wait in the queues on their path. It leaves room for a probe to be answered in time.
-pub(crate) fn queueing_limit(cx: &Cx) -> Duration {
-    cx.params.probe_timeout / 3
 }
 
 /// How many packets may be in flight.

@@ -8,12 +8,12 @@ use core::time::Duration;
 use serf_derive::Saved;
 
 use super::acks::PendingAck;
-use super::congestion::{Flight, queueing_limit};
+use super::congestion::Flight;
 use super::item::Item;
 use super::link::Link;
 use super::ring::Sector;
 use crate::context::Cx;
-use crate::context::delay::{PEER_MEMORY_PROBES, Place, Seen, TIMEOUT_MARGIN};
+use crate::context::delay::{PEER_MEMORY_PROBES, Place, Seen, TIMEOUT_MARGIN, queueing_limit};
 use crate::context::dest::Dest;
 use crate::context::outbox::Output;
 use crate::context::peer::{Peer, PeerId};

@@ -30,7 +30,6 @@ use self::acks::Acks;
 pub(crate) use self::acks::PendingAck;
 pub(crate) use self::backpressure::fits_queue;
 use self::commands::Awaited;
-pub(crate) use self::congestion::queueing_limit;
 use self::fragments::Reassembly;
 use self::item::Item;
 use self::link::Link;

@@ -85,7 +85,8 @@ impl Node {
         if let Some(slot) = self.dialler().on_merged(purpose, peer) {
             // The member may be reachable only over a stream. Test its path now, or it would be marked as failed
             // again before a probe has found that out.
-            self.paths.on_redialled(slot, &self.members, &mut self.cx);
+            self.paths
+                .test_direct_path(slot, &self.members, &mut self.cx);
         }
     }
 

@@ -96,15 +96,12 @@ impl Node {
 
     /// Handles a warning. A member in another region has other links, so its warning names no site for this node.
     #[cold]
-    fn on_lag_warning(&mut self, from: RawName<'_>, millis: u32, region: Option<u16>) {
+    fn on_lag_warning(&mut self, from: RawName<'_>, region: Option<u16>) {
         if let Some(sender) = self.members.named(from).filter(|_| self.cx.batches) {
             let own = self.own_region();
             let is_near = region_at(sender.profile.position) == own;
-            let warning = Warning {
-                region: region.filter(|_| is_near).unwrap_or(own),
-                lag: Duration::from_millis(millis.into()),
-            };
-            self.cx.on_warning(warning, own);
+            let region = region.filter(|_| is_near).unwrap_or(own);
+            self.cx.on_warning(region, own);
         }
     }
 
@@ -192,12 +189,7 @@ impl Node {
                 self.direct
                     .on_linked_message(&message, kind, ack_to, members, links, cx);
             }
-            Some(Payload::LagWarning {
-                from,
-                millis,
-                region,
-                ..
-            }) => self.on_lag_warning(from, millis, region),
+            Some(Payload::LagWarning { from, region, .. }) => self.on_lag_warning(from, region),
             Some(Payload::Ailing { from, millis, .. }) => {
                 if cx.batches
                     && let Some(peer) = members.named(from).map(|it| it.profile.id)

@@ -56,10 +56,13 @@ impl<'a> Load<'a> {
 pub(super) fn is_stale(answer: &PathMessage<'_>, peer: SocketAddr, cx: &Cx) -> bool {
     // A chain of relays or a new stream takes several round trips.
     let longest = cx.time_of_probes(2) + cx.peer_lag(peer);
-    answer.token.is_some_and(|token| {
-        let age = millis(cx).wrapping_sub(token ^ mask(cx));
-        Duration::from_millis(age.into()) > longest
-    })
+    round_trip(answer, cx).is_some_and(|it| it > longest)
+}
+
+/// Returns the time since the challenge that a message answers, unless it has no token.
+pub(super) fn round_trip(answer: &PathMessage<'_>, cx: &Cx) -> Option<Duration> {
+    let age = millis(cx).wrapping_sub(answer.token? ^ mask(cx));
+    Some(Duration::from_millis(age.into()))
 }
 
 /// Returns the time, which wraps after 49 days.

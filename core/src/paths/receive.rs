@@ -3,9 +3,10 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use super::load::{Load, is_stale};
+use super::load::{Load, is_stale, round_trip};
 use super::{Arrival, MAX_NESTING, Paths, Route, endpoint, may_support_paths};
 use crate::context::Cx;
+use crate::context::delay::Place;
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
@@ -98,6 +99,12 @@ impl Paths {
                 return is_new.then_some(Received::Path(peer));
             }
             (PathBody::Response, _) => {
+                // The wait at a relay says nothing about the peer's site.
+                if route == Route::Direct
+                    && let Some(round_trip) = round_trip(&message, cx)
+                {
+                    cx.on_direct_response(Place::of_member(peer, &record.profile, cx), round_trip);
+                }
                 let is_new = self.on_response(peer, addr, route, members, cx);
                 return is_new.then_some(Received::Path(peer));
             }

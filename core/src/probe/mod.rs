@@ -326,7 +326,7 @@ impl Detector {
         if self.probe.as_ref().is_none_or(|probe| probe.seq != seq) {
             return if self.forward_ack(seq, cx) {
                 Acked::Helped
-            } else if self.on_late_ack(seq, cx) {
+            } else if self.on_late_ack(seq, members, cx) {
                 Acked::Late
             } else if let Some(slot) = self.on_census_ack(seq) {
                 Acked::Census { slot }

@@ -17,7 +17,7 @@ use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::accusations::Silent;
 use crate::membership::suspicion::are_few;
-use crate::membership::table::record::State;
+use crate::membership::table::record::{Record, State};
 use crate::time::Instant;
 use crate::transport::UNAWAITED_SEQ;
 
@@ -25,7 +25,8 @@ use crate::transport::UNAWAITED_SEQ;
 const PINGS: u32 = 4;
 
 /// The acks that end the wait. A member that has paused answers every ping. One that answers a single ping loses
-/// packets, and its suspicions are how the cluster [finds that out](super::lossy).
+/// packets, and its suspicions are how the cluster [finds that out](super::lossy). Behind a recent queue one ack is enough,
+/// because that queue loses the packets of healthy members too, and their suspicions would keep it full.
 const ACKS: u32 = 2;
 
 #[derive(Debug, Clone, Saved)]
@@ -55,12 +56,14 @@ impl Detector {
     }
 
     /// Handles an ack. Returns `false` if it is from no overdue member.
-    pub(super) fn on_late_ack(&mut self, seq: u32, cx: &mut Cx) -> bool {
+    pub(super) fn on_late_ack(&mut self, seq: u32, members: &Members, cx: &mut Cx) -> bool {
         let Some(index) = self.overdue.iter().position(|it| it.seq == seq) else {
             return false;
         };
-        self.overdue[index].acks += 1;
-        if self.overdue[index].acks == ACKS {
+        let overdue = &mut self.overdue[index];
+        overdue.acks += 1;
+        let has_queue = |record: &Record| !cx.queue_delay(record.profile.position).is_zero();
+        if overdue.acks == ACKS || members.get(overdue.slot).is_some_and(has_queue) {
             self.overdue.remove(index);
             self.watch_overdue(cx);
             cx.counters.probes_answered_late += 1;

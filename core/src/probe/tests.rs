@@ -58,7 +58,7 @@ fn a_probe_succeeds_with_a_timely_ack_and_fails_without_one() {
 fn in_an_outage_only_a_late_ack_delays_the_next_probe() {
     let interval_after = |round_trip| {
         let mut cx = Cx::alone(Config::lan());
-        cx.warn_of_own_site(cx.params.probe_interval * 2);
+        cx.warn_of_own_site();
         cx.on_outage();
         let members = two();
         let mut detector = Detector::new(&cx.params, [1; 32]);
@@ -72,4 +72,24 @@ fn in_an_outage_only_a_late_ack_delays_the_next_probe() {
         cx.timers.at(Timer::Probe).since(sent).as_secs()
     };
     assert_eq!([1, 900].map(interval_after), [1, 9]);
+}
+
+#[test]
+fn one_ack_spares_an_overdue_member_only_behind_a_recent_queue() {
+    let is_suspected = |has_queue| {
+        let mut cx = Cx::alone(Config::lan());
+        if has_queue {
+            let other = SocketAddr::from(([10, 0, 0, 3], 7946));
+            cx.on_queue(Place::untagged(other), cx.params.probe_timeout);
+        }
+        let members = two();
+        let mut detector = Detector::new(&cx.params, [1; 32]);
+        detector.await_late_ack(1, 1, 7, &mut cx);
+        detector.on_ack(7, Arrival::default(), &members, &mut cx);
+        (0..10).any(|_| {
+            cx.now = cx.now + cx.params.probe_interval;
+            detector.expire_overdue(&members, &mut cx).is_some()
+        })
+    };
+    assert_eq!([false, true].map(is_suspected), [true, false]);
 }

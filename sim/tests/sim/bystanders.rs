@@ -236,13 +236,13 @@ fn a_member_whose_relay_passes_only_small_packets_forwards_for_no_others() {
 }
 
 /// Returns a scenario in which every third member is behind one link, and events are sent until the second `until`.
-fn shared_link(bytes_per_second: u32, until: u32, deadline: &str) -> String {
+fn shared_link(bytes_per_second: u32, payload: u32, until: u32, deadline: &str) -> String {
     let side = Vec::from_iter((0..168).step_by(3));
     format!(
         "lasts = '{}s'
         cluster = {{ nodes = 168, joined = true }}
         expect.delivered_to_all_within = '{deadline}'
-        work = [{{ from = '5s', until = '{until}s', every = '1s', event.payload = 180 }}]
+        work = [{{ from = '5s', until = '{until}s', every = '1s', event.payload = {payload} }}]
         fault = [{{ link = {{ side = {side:?}, bytes_per_second = {bytes_per_second} }} }}]",
         until + 5
     )
@@ -250,17 +250,26 @@ fn shared_link(bytes_per_second: u32, until: u32, deadline: &str) -> String {
 
 #[test]
 fn events_do_not_fill_a_link_that_every_third_member_shares() {
-    holds(&shared_link(180_000, 15, "1s"), 3);
+    holds(&shared_link(180_000, 180, 15, "1s"), 3);
 }
 
 #[test]
 fn repair_does_not_keep_a_shared_link_full() {
-    holds(&shared_link(120_000, 25, "15s"), 3);
+    holds(&shared_link(120_000, 180, 25, "15s"), 3);
+}
+
+#[test]
+fn searches_and_false_suspicions_do_not_keep_a_shared_link_full() {
+    for report in runs(&shared_link(100_000, 100, 45, "25s"), 3) {
+        assert!(report.held(), "{report}");
+        let timely = report.delivered_after.iter().filter(|time| **time < 5.0);
+        assert!(timely.count() > 20, "{report}");
+    }
 }
 
 #[test]
 fn the_storm_on_a_full_shared_link_ends_although_its_members_keep_refuting() {
-    for report in runs(&shared_link(100_000, 75, "80s"), 2) {
+    for report in runs(&shared_link(100_000, 180, 75, "80s"), 2) {
         assert!(report.held(), "{report}");
         let prompt = report.delivered_after.iter().filter(|time| **time < 1.0);
         assert!(prompt.count() > 15, "{report}");

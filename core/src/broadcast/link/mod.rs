@@ -15,10 +15,10 @@ use serf_derive::Saved;
 
 pub(super) use self::timeouts::expects_burst;
 use super::acks::{FILL_DELAY, MAX_DELAYED_ACKS};
-use super::congestion::{Flight, MAX_WINDOW, RoundTrip, Window, queueing_limit};
+use super::congestion::{Flight, MAX_WINDOW, RoundTrip, Window};
 use super::item::Item;
 use crate::context::Cx;
-use crate::context::delay::Place;
+use crate::context::delay::{Place, queueing_limit};
 use crate::context::peer::Peer;
 use crate::limits::{LIFETIME_PROBES, MAX_QUEUED_BYTES, SMALL_PACKET};
 use crate::time::Instant;

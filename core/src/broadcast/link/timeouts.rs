@@ -4,11 +4,10 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{BACKOFF_TIMEOUTS, Link, SILENT_TIMEOUTS};
-use crate::broadcast::congestion::queueing_limit;
 use crate::broadcast::item::Item;
 use crate::broadcast::ring::Sector;
 use crate::context::Cx;
-use crate::context::delay::Place;
+use crate::context::delay::{Place, queueing_limit};
 use crate::limits::{LIFETIME_PROBES, SMALL_PACKET};
 use crate::time::Instant;
 

@@ -4,7 +4,7 @@
 //! ends that. Late acks count for other members only where they may share a link:
 //!
 //! - for a whole site, from the late acks of two of its members, or a warning of them, until a prompt ack of any;
-//! - for repair within a site, and for the links and the searches towards its silent members, just after one has become late;
+//! - for repair within a site, and for the links, the searches and the overdue pings towards its silent members, just after one has become late;
 //! - for the other side of a partition that has just healed;
 //! - for the probes, suspicions and bursts towards every member, during an outage.
 //!
@@ -62,6 +62,11 @@ const EXPECTED_LAG_PROBES: u32 = 2;
 
 /// The members that may begin a broadcast about delays at any one time, on average.
 const SPEAKERS: u64 = 128;
+
+/// Returns how long packets may wait in the queues on their path. It leaves room for a probe to be answered in time.
+pub(crate) fn queueing_limit(cx: &Cx) -> Duration {
+    cx.params.probe_timeout / 3
+}
 
 /// Where a peer is, as far as its delay depends on that.
 #[derive(Debug, Clone, Copy)]

@@ -5,24 +5,34 @@
 
 use core::time::Duration;
 
-use super::Place;
 use super::allowance::memory_of;
+use super::{MAX_LAG_PROBES, Place, queueing_limit};
 use crate::context::Cx;
 use crate::member::{Profile, region_at};
 
-/// The longest delay that a late peer passes on to silent ones. Queues seldom hold more.
-pub(super) const MAX_QUEUE_DELAY: Duration = Duration::from_secs(1);
+/// The most that one late answer adds to the delay of a queue. A single sick member thus delays little, and a full link
+/// has many answers to show.
+pub(super) const MAX_QUEUE_GROWTH: Duration = Duration::from_secs(1);
 
 impl Cx {
     /// Notes that an ack has waited, perhaps in a queue that other members of its site share. That of a peer which is known to
     /// be late or ailing is no news, so a sick member does not keep this up.
     pub(crate) fn on_queue(&mut self, from: Place, round_trip: Duration) {
         if self.allows_for_delays() && self.peer_delay(from.addr).is_zero() {
-            let delay = self.delay_after(round_trip).min(MAX_QUEUE_DELAY);
+            let before = self.delays.records.queue_of_site(from.region, self.now);
+            let longest = self.longest_assumed_delay().min(before + MAX_QUEUE_GROWTH);
+            let delay = self.delay_after(round_trip).min(longest);
             let (usual, interval) = (self.usual_round_trip(from), self.params.probe_interval);
             self.delays
                 .records
                 .on_queue(from.region, delay, usual, self.now, interval);
+        }
+    }
+
+    /// Notes the round trip of a direct challenge. A full queue drops most acks, but a search sends several challenges.
+    pub(crate) fn on_direct_response(&mut self, from: Place, round_trip: Duration) {
+        if round_trip > self.usual_round_trip(from) * 2 + queueing_limit(self) / 2 {
+            self.on_queue(from, round_trip);
         }
     }
 
@@ -41,6 +51,11 @@ impl Cx {
         let delay = self.queue_delay(peer.position);
         let memory = memory_of(delay, self.params.probe_interval);
         !delay.is_zero() && !self.has_turn_within(memory, peer)
+    }
+
+    /// Returns the longest delay that a queue or a warning passes on to members that have shown none.
+    pub(super) fn longest_assumed_delay(&self) -> Duration {
+        self.params.probe_interval * MAX_LAG_PROBES / 2
     }
 
     /// Records an outage. During one, every member gets the delay that several peers have shown.
@@ -72,11 +87,15 @@ impl Cx {
         (self.params.probe_interval + self.lag_of_full_link()) * probes
     }
 
-    /// Returns the longest delay that several peers have shown, here or to another node.
+    /// Returns the longest delay that several peers have shown, or that a warning stands for.
     #[inline]
     pub(super) fn shared_delay(&self) -> Duration {
         let records = &self.delays.records;
-        records.shared(self.now).max(records.warned(self.now))
+        let shown = records.shared(self.now);
+        match records.has_warning(self.now) {
+            true => shown.max(self.longest_assumed_delay()),
+            false => shown,
+        }
     }
 
     /// Returns `true` if the delay of some peers may be that of others in their site which answer promptly.

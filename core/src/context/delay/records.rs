@@ -29,8 +29,8 @@ struct Site {
     /// The delay of the latest acks that have waited although their senders were not known to be late. A prompt ack does
     /// not end it, because only some members may be behind that queue.
     queue: Allowance,
-    /// The delay of which this node or another has warned.
-    warned: Allowance,
+    /// When the last warning of this site ends.
+    warned_until: Instant,
     /// When random members were pinged to test its delay, unless any member has answered promptly since.
     sampled_at: Option<Instant>,
 }
@@ -75,15 +75,13 @@ impl Records {
             .map_or(Duration::ZERO, |site| site.queue.at(now))
     }
 
-    pub(super) fn warned_of(&self, region: u16, now: Instant) -> Duration {
-        self.site(region)
-            .map_or(Duration::ZERO, |site| site.warned.at(now))
+    pub(super) fn has_warning_of(&self, region: u16, at: Instant) -> bool {
+        self.site(region).is_some_and(|site| at < site.warned_until)
     }
 
-    /// Returns the longest delay of which any site has a warning.
-    pub(super) fn warned(&self, now: Instant) -> Duration {
-        let delays = self.sites.iter().map(|site| site.warned.at(now));
-        delays.max().unwrap_or_default()
+    /// Returns `true` if a warning of any site holds `at` that time.
+    pub(super) fn has_warning(&self, at: Instant) -> bool {
+        self.sites.iter().any(|site| at < site.warned_until)
     }
 
     /// Returns the sites whose usual round trip is at most `round_trip`.
@@ -141,7 +139,7 @@ impl Records {
                 round_trip,
                 delay: SharedDelay::default(),
                 queue: Allowance::default(),
-                warned: Allowance::default(),
+                warned_until: Instant::ZERO,
                 sampled_at: None,
             });
             self.sites.len() - 1
@@ -224,17 +222,9 @@ impl Records {
         self.derive_shared(now);
     }
 
-    /// Remembers the warning of a site's delay for the time of `memory`. A new record begins with the `usual` round trip.
-    pub(super) fn on_warning(
-        &mut self,
-        region: u16,
-        delay: Duration,
-        usual: Duration,
-        memory: Duration,
-        now: Instant,
-    ) {
-        let site = self.site_mut(region, usual);
-        site.warned.raise(delay, memory, now);
+    /// Remembers the warning of a site `until` then. A new record begins with the `usual` round trip.
+    pub(super) fn on_warning(&mut self, region: u16, usual: Duration, until: Instant) {
+        self.site_mut(region, usual).warned_until = until;
     }
 
     /// Notes that an ack from a site has met a queue of `delay`. A new record begins with the `usual` round trip.

@@ -1,4 +1,6 @@
-use super::network::MAX_QUEUE_DELAY;
+use alloc::vec::Vec;
+
+use super::network::MAX_QUEUE_GROWTH;
 use super::*;
 use crate::Config;
 
@@ -126,7 +128,7 @@ fn the_probes_of_ailing_members_do_not_raise_the_usual_round_trip() {
 fn a_late_ack_briefly_delays_the_work_for_silent_peers_unless_its_sender_is_known_to_be_sick() {
     let slow = place(0, 1);
     let mut cx = after(&[(slow, LATE), (place(0, 2), PROMPT)]);
-    assert_eq!(cx.queue_delay(0), MAX_QUEUE_DELAY);
+    assert_eq!(cx.queue_delay(0), MAX_QUEUE_GROWTH);
     cx.now = cx.now + cx.params.probe_interval * 10;
     assert_eq!(cx.queue_delay(0), Duration::ZERO);
 
@@ -139,10 +141,30 @@ fn a_late_ack_briefly_delays_the_work_for_silent_peers_unless_its_sender_is_know
 }
 
 #[test]
+fn the_delay_of_a_queue_grows_with_each_peer_that_meets_it() {
+    let seconds_after = |peers| {
+        let acks = Vec::from_iter((1..=peers).map(|host| (place(0, host), LATE * 10)));
+        after(&acks).queue_delay(0).as_secs()
+    };
+    assert_eq!([1, 2, 3, 4, 9].map(seconds_after), [1, 2, 3, 4, 4]);
+}
+
+#[test]
+fn only_a_response_that_is_slow_for_its_site_shows_a_queue() {
+    let shows_queue = |usual| {
+        let mut cx = after(&[]);
+        cx.on_probe_round_trip(place(0, 1), usual);
+        cx.on_direct_response(place(0, 2), LATE / 3);
+        !cx.queue_delay(0).is_zero()
+    };
+    assert_eq!([PROMPT, LATE / 4].map(shows_queue), [true, false]);
+}
+
+#[test]
 fn a_queue_at_one_site_delays_no_work_for_another() {
     let cx = after(&[(place(1, 1), LATE)]);
     assert_eq!(cx.queue_delay(0), Duration::ZERO);
-    assert_eq!(cx.delays.records.queue_of_site(1, cx.now), MAX_QUEUE_DELAY);
+    assert_eq!(cx.delays.records.queue_of_site(1, cx.now), MAX_QUEUE_GROWTH);
 }
 
 #[test]
@@ -308,10 +330,9 @@ fn a_node_that_may_be_the_cause_warns_of_no_site() {
 #[test]
 fn a_warning_counts_for_its_site_until_any_of_its_members_is_prompt() {
     let mut cx = Cx::alone(Config::lan());
-    let (region, lag) = (1, LATE);
-    cx.on_warning(Warning { region, lag }, 0);
+    cx.on_warning(1, 0);
     let lags = |cx: &Cx| [0, 1, 2].map(|region| cx.lag(place(region, 9)));
-    assert_eq!(lags(&cx), [Duration::ZERO, LATE * 2, Duration::ZERO]);
+    assert_eq!(lags(&cx).map(|lag| lag.as_secs()), [0, 4, 0]);
 
     cx.on_round_trip(place(1, 1), PROMPT, Seen::Nothing);
     assert_eq!(lags(&cx), [Duration::ZERO; 3]);

@@ -14,6 +14,7 @@ use crate::time::Instant;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Warning {
     pub(crate) region: u16,
+    /// Only version 0.1.5 reads this. Later ones allow a fixed delay.
     pub(crate) lag: Duration,
 }
 
@@ -50,7 +51,7 @@ impl Cx {
                 Some(_) => {}
             }
         }
-        self.on_warning(warning?, own_region);
+        self.on_warning(warning?.region, own_region);
         warning.map(Step::Warn)
     }
 
@@ -68,37 +69,35 @@ impl Cx {
                 region,
                 lag: self.lag_at(records.of_site(region, self.now)),
             })
-            .find(|it| self.is_news(it.lag, |at| records.warned_of(it.region, at)))
+            .find(|it| !it.lag.is_zero() && !records.has_warning_of(it.region, self.renewed_by()))
     }
 
     /// Returns the lag of a link that may have no tag, if the network is to blame for it.
     fn warning_of_network(&self, own_region: u16) -> Option<Warning> {
         let records = &self.delays.records;
         let lag = self.lag_at(records.shared(self.now));
-        let is_due = self.doubts_network() && self.is_news(lag, |at| records.warned(at));
+        let is_due =
+            self.doubts_network() && !lag.is_zero() && !records.has_warning(self.renewed_by());
         is_due.then_some(Warning {
             region: own_region,
             lag,
         })
     }
 
-    /// Returns `true` unless an earlier warning covers a lag. The next one needs time to cross the full link before that ends.
-    fn is_news(&self, lag: Duration, warned: impl Fn(Instant) -> Duration) -> bool {
-        let longest = self.params.probe_interval * MAX_LAG_PROBES;
-        warned(self.now + longest) < lag.min(longest / 2)
+    /// Returns when a warning that is sent now will have crossed the full link. The previous one must last until then.
+    fn renewed_by(&self) -> Instant {
+        self.now + self.params.probe_interval * MAX_LAG_PROBES
     }
 
-    /// Handles the warning of a member in this node's region. A queue that is filling will delay acks further.
-    pub(crate) fn on_warning(&mut self, warning: Warning, own_region: u16) {
+    /// Handles a warning of the members of a region. Its lag does not matter, because a queue that is filling soon exceeds it.
+    pub(crate) fn on_warning(&mut self, region: u16, own_region: u16) {
         self.on_sign_of_load();
-        let Warning { region, lag } = warning;
         let interval = self.params.probe_interval;
-        let delay = (lag * 2).min(interval * MAX_LAG_PROBES / 2);
+        let delay = self.longest_assumed_delay();
         let usual = self.usual_round_trip_of(region);
         let is_other_site = region != own_region && self.allows_for_delays();
         let records = &mut self.delays.records;
-        let memory = interval * PEER_MEMORY_PROBES;
-        records.on_warning(region, delay, usual, memory, self.now);
+        records.on_warning(region, usual, self.now + interval * PEER_MEMORY_PROBES);
         if is_other_site {
             records.on_slow_site(region, delay, usual, self.now, interval);
         }
@@ -108,8 +107,8 @@ impl Cx {
 #[cfg(test)]
 impl Cx {
     /// Handles a warning in a cluster without regions.
-    pub(crate) fn warn_of_own_site(&mut self, lag: Duration) {
+    pub(crate) fn warn_of_own_site(&mut self) {
         let region = crate::member::UNTAGGED;
-        self.on_warning(Warning { region, lag }, region);
+        self.on_warning(region, region);
     }
 }

@@ -207,17 +207,18 @@ fn many_verdicts_are_verified_by_a_sample() {
     }
 }
 
-/// Returns a cluster whose node 0 has begun a round of 2.6 s for `members`, because a warning in an outage makes them lag.
+/// Returns a cluster whose node 0 has begun a round of 4.6 s for `members`, because a warning in an outage makes them lag.
 fn in_long_round(members: &[usize]) -> Cluster {
     let mut cluster = cluster();
     stop_probes(&mut cluster);
     cluster.down.extend(members);
     receive(&mut cluster, 0, members, SUSPICION);
-    cluster.run(2 * WARNING);
+    // A verdict is early until its suspect has had four times the lag.
+    cluster.run(2 * WARNING + 8 * SECOND);
     let node = &mut cluster.nodes[0];
     node.handle_tick(cluster.now);
     node.cx.on_outage();
-    node.cx.warn_of_own_site(SECOND);
+    node.cx.warn_of_own_site();
     receive(&mut cluster, 0, members, VERDICT);
     cluster
 }
@@ -225,7 +226,7 @@ fn in_long_round(members: &[usize]) -> Cluster {
 #[test]
 fn the_second_ping_of_a_long_round_has_a_probe_timeout_for_its_ack() {
     let mut cluster = in_long_round(&[7]);
-    cluster.run(2 * SECOND + SECOND / 20);
+    cluster.run(4 * SECOND + SECOND / 20);
     assert_eq!(cluster.nodes[0].counters().verification_pings, 2);
     cluster.run(SECOND / 2);
     assert!(failed_at_node_0(&cluster).is_empty());
@@ -239,6 +240,7 @@ fn a_sample_that_refutes_during_a_long_round_is_replaced_by_a_suspect() {
     for remaining in [10, 49] {
         let mut cluster = in_long_round(&members);
         cluster.run(SECOND);
+        assert_eq!(cluster.nodes[0].counters().verification_pings, 1);
         cluster.down.clear();
         for &member in members.iter().filter(|it| **it != remaining) {
             let record = cluster.nodes[member].own_record().clone();
@@ -248,7 +250,7 @@ fn a_sample_that_refutes_during_a_long_round_is_replaced_by_a_suspect() {
             };
             cluster.nodes[0].on_alive(&refutation, Source::Cluster);
         }
-        cluster.run(2 * SECOND);
+        cluster.run(4 * SECOND);
         assert!(failed_at_node_0(&cluster).is_empty());
     }
 }

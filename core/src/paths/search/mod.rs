@@ -125,8 +125,8 @@ impl Paths {
         self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
     }
 
-    /// Looks for a path to a peer whose challenges arrive, but which has not received the responses. Only the way
-    /// back is cut.
+    /// Tests the way back to a peer whose challenges arrive, but which has not received the responses. They may only be in a
+    /// queue, and each search would then cause another.
     pub(super) fn on_unheard(
         &mut self,
         peer: Slot,
@@ -134,13 +134,13 @@ impl Paths {
         members: &Members,
         cx: &mut Cx,
     ) {
-        if self.has_room_to_search(addr, cx) {
-            self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
+        if self.has_room_to_search(addr, cx) && self.has_turn(peer, members, cx) {
+            self.test_direct_path(peer, members, cx);
         }
     }
 
-    /// Tests the direct path to a peer that a redial has revived, and looks for another if it does not answer.
-    pub(crate) fn on_redialled(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
+    /// Tests the direct path to a peer, and looks for another if it does not answer within the probe timeout.
+    pub(crate) fn test_direct_path(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
         if self.begin_search(peer, ROUNDS, cx.params.probe_timeout, members, cx) {
             self.challenge(peer, Route::Direct, members, cx);
         }
