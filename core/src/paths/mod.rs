@@ -162,7 +162,7 @@ impl Paths {
     /// Handles [`Timer::Path`](crate::context::timers::Timer::Path).
     pub(crate) fn on_timer(&mut self, members: &Members, cx: &mut Cx) {
         self.advance_searches(members, cx);
-        if let Some(peer) = self.routes.on_timer(cx) {
+        if let Some(peer) = self.routes.on_timer(members, cx) {
             self.challenge(peer, Route::Direct, members, cx);
         }
     }

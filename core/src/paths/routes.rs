@@ -17,8 +17,8 @@ use crate::time::Instant;
 /// Detours at once. One that is evicted is found again when it is needed.
 const MAX_DETOURS: usize = 1024;
 
-/// Probe intervals for which a node remembers that a direct path has answered.
-const DIRECT_MEMORY_PROBES: u32 = 120;
+/// Probe intervals for which a node remembers that a direct path has answered, and a detour that leads to no live member.
+const MEMORY_PROBES: u32 = 120;
 
 /// The tests of a new detour's direct path that follow each other quickly. It may only have lost packets.
 const QUICK_TESTS: u8 = 3;
@@ -248,12 +248,18 @@ impl Routes {
 
     /// Returns a peer whose direct path is to be tested. There are two turns per probe timeout, however many detours there are.
     ///
-    /// A detour does not expire. Nothing arrives on one that is needed in a single direction, however busy it is.
-    pub(super) fn on_timer(&mut self, cx: &mut Cx) -> Option<Slot> {
+    /// The detour to a live member does not expire. Nothing arrives on one that is needed in a single direction, however busy it is.
+    /// No test would end the others, which lead to a failed member or to a former address.
+    pub(super) fn on_timer(&mut self, members: &Members, cx: &mut Cx) -> Option<Slot> {
         let mut tested = None;
         if self.next_turn <= cx.now {
             self.next_turn = cx.now + cx.params.probe_timeout / 2;
-            let longest = cx.params.probe_interval * DIRECT_MEMORY_PROBES;
+            let longest = cx.params.probe_interval * MEMORY_PROBES;
+            self.detours.retain(|addr, entry| {
+                let peer = members.get(entry.peer);
+                peer.is_some_and(|it| it.state().is_live() && it.profile.addr == *addr)
+                    || cx.now.since(entry.heard) < longest
+            });
             let memory = if self.is_empty() {
                 cx.params.probe_timeout
             } else {
