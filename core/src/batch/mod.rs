@@ -34,7 +34,7 @@ use self::codec::Update;
 pub(crate) use self::pace::longest_pause;
 use self::publisher::Publisher;
 pub(crate) use self::queue::Changes;
-use self::reporter::{Reporter, Unreported, busy_time};
+use self::reporter::{Reporter, Unreported};
 use self::roots::Roots;
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
@@ -56,6 +56,10 @@ const MEMBERS_PER_UNBATCHED: usize = 16;
 
 /// Gossip intervals without member repair after a large batch. More batches usually follow.
 const SETTLING_INTERVALS: u32 = 2;
+
+/// The updates that a root's socket holds, and the time that it gets for each further one.
+const UPDATE_BURST: usize = 512;
+const TIME_PER_UPDATE: Duration = Duration::from_micros(250);
 
 /// Returns why this node gossips its updates, or `None` if it uses batches.
 #[inline]
@@ -163,15 +167,14 @@ impl Batcher {
     /// Handles a report or a batch that asks this many members to refute, perhaps including this node.
     ///
     /// Thousands would overload each root in turn, so that all of those broadcast the same updates. They therefore take
-    /// turns, and stay with their root meanwhile.
+    /// turns.
     pub(crate) fn on_accusations(&mut self, count: usize, has_refuted: bool, cx: &Cx) {
-        let busy = busy_time(count);
+        let busy = TIME_PER_UPDATE * count.saturating_sub(UPDATE_BURST) as u32;
         let Some(turn) = cx.id().checked_rem(nanos(busy)) else {
             return;
         };
         if has_refuted {
             self.reporter.unsent.hold(Duration::from_nanos(turn), cx);
-            self.reporter.be_patient(busy, cx);
         }
         if !self.awaits_refutations(cx) {
             self.refuting_until = cx.now + busy + cx.params.gossip_interval * SETTLING_INTERVALS;

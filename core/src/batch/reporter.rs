@@ -5,7 +5,6 @@
 
 use alloc::vec::Vec;
 use core::mem;
-use core::time::Duration;
 
 use serf_derive::Saved;
 
@@ -29,21 +28,10 @@ use crate::time::Instant;
 /// these does, the cluster has the update.
 const MAX_ROOTS: usize = 3;
 
-/// The updates that a root's socket holds, and the time that it gets for each further one.
-const UPDATE_BURST: usize = 512;
-const TIME_PER_UPDATE: Duration = Duration::from_micros(250);
-
-/// Returns for how long this many updates keep a root busy. That is zero unless there are hundreds.
-pub(super) fn busy_time(updates: usize) -> Duration {
-    TIME_PER_UPDATE * updates.saturating_sub(UPDATE_BURST) as u32
-}
-
 #[derive(Debug, Clone, Default, Saved)]
 pub(super) struct Reporter {
     pub(super) unsent: Unsent,
     in_flight: Vec<InFlight>,
-    /// Until then the root is expected to be busy, so no report goes to another.
-    patient_until: Instant,
 }
 
 /// Updates that are sent together.
@@ -92,14 +80,6 @@ impl Reporter {
         self.unsent.is_empty() && self.in_flight.is_empty()
     }
 
-    /// Stays with the root, because it is expected to be `busy` for a time.
-    pub(super) fn be_patient(&mut self, busy: Duration, cx: &Cx) {
-        if !busy.is_zero() {
-            let until = cx.now + busy + cx.params.probe_interval;
-            self.patient_until = self.patient_until.max(until);
-        }
-    }
-
     /// Stops reporting what an update in a batch covers.
     pub(super) fn acknowledge(&mut self, slot: Slot, update: &Update<'_>, record: &Record) {
         for queue in self.queues_mut() {
@@ -122,9 +102,7 @@ impl Reporter {
     ) -> Vec<Report> {
         let mut due = Vec::new();
         for mut sent in mem::take(&mut self.in_flight) {
-            if cx.now < self.patient_until {
-                self.in_flight.push(sent);
-            } else if tree.is_unresponsive(sent.root, cx) {
+            if tree.is_unresponsive(sent.root, cx) {
                 due.push(sent.report);
             } else if cx.now < sent.deadline {
                 self.in_flight.push(sent);
@@ -173,7 +151,6 @@ impl Reporter {
         let name = cx.name.clone();
         let payload = encoded.payload(&name, None);
         tree.send(&Peer::member(root, cx), &payload, cx);
-        self.be_patient(busy_time(encoded.updates.len()), cx);
 
         let pause_at_root = if encoded.updates.values().all(|it| it.is_urgent) {
             urgent_pause(cx)
@@ -200,8 +177,7 @@ impl Reporter {
                 true => sent.deadline.min(cx.now + shortest_pause(cx)),
                 false => sent.deadline,
             };
-            cx.timers
-                .set_earlier(Timer::Batch, at.max(self.patient_until));
+            cx.timers.set_earlier(Timer::Batch, at);
         }
     }
 
