@@ -88,7 +88,7 @@ impl Suspicion {
             wake: now + early_round_delay(config),
             reported_dead: false,
             verdict_at: Some(now + verdict_delay(config, scale)),
-            lead: Lead::NONE,
+            lead: Lead::least(config),
             deadline: now + timeout(0, wanted, suspicion_timeouts(config, scale)),
             scale,
             wanted,

@@ -8,6 +8,7 @@ use crate::batch::codec::{Encoder, Update};
 use crate::context::timers::Timer;
 use crate::membership::Source;
 use crate::membership::suspicion::tolerance::Lead;
+use crate::wire::message::Accusation;
 
 const SUSPICION: Update<'_> = Update::SuspectOfRoot(1);
 const VERDICT: Update<'_> = Update::Dead(1, [0; 2]);
@@ -152,6 +153,30 @@ fn an_early_verdict_ends_the_suspicion_at_the_minimum_timeout_and_not_a_round_la
         receive_encoded(&mut cluster, 0, &encoder);
         cluster.run(5 * SECOND + SECOND / 10);
         assert_eq!(failed_at_node_0(&cluster), [7], "{offset:?}");
+    }
+}
+
+#[test]
+fn the_verdict_of_a_node_that_has_seen_no_silence_needs_only_one_round() {
+    // Ages grow in steps of 17 ms.
+    for offset in (0..17).step_by(4).map(Duration::from_millis) {
+        let mut cluster = cluster();
+        stop_probes(&mut cluster);
+        cluster.run(offset);
+        silence(&mut cluster, 7);
+        cluster.filtered.extend((0..NODES).map(|node| (node, 7)));
+        let accusation = Accusation {
+            incarnation: 1,
+            name: "node-7".into(),
+            from: "stranger".into(),
+        };
+        cluster.nodes[0].cx.advance(cluster.now);
+        cluster.nodes[0].on_suspect(&accusation, Source::Local);
+        // The minimum timeout is 8 s, and a round takes 600 ms.
+        cluster.run(8 * SECOND + SECOND / 5);
+        let has_failed = |node: &usize| cluster.status(*node, 7) == Some(Status::Failed);
+        let count = (0..NODES).filter(has_failed).count();
+        assert_eq!(count, NODES - 1, "{offset:?}");
     }
 }
 
