@@ -279,6 +279,22 @@ fn a_crashed_relay_is_replaced() {
     assert_eq!(path(&cluster, 0, 1), PeerPath::Relay(name(spare)));
 }
 
+/// No test of its direct path would end it.
+#[test]
+fn a_silent_detour_to_a_failed_member_ends() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.down.insert(1);
+    cluster.run(DETECTION);
+    let failed = cluster.nodes[1].own_record().profile.clone();
+    let node = &mut cluster.nodes[0];
+    node.paths
+        .on_tunnelled(&failed, &node.members, &mut node.cx);
+    cluster.run(SECOND);
+    assert!(cluster.nodes[0].paths.has_detours());
+    cluster.run(125 * SECOND);
+    assert!(!cluster.nodes[0].paths.has_detours());
+}
+
 #[test]
 fn a_ban_at_either_the_relay_or_the_receiver_holds() {
     for banning in [1, 2] {
