@@ -67,6 +67,8 @@ pub(crate) struct SilentPeer {
     pub(crate) addr: SocketAddr,
     /// The timeouts since its last ack.
     pub(crate) timeouts: u8,
+    /// Whether its path has passed small packets between the losses of large ones.
+    pub(crate) loses_large_packets: bool,
 }
 
 /// What an ack has acknowledged.
@@ -278,6 +280,7 @@ impl Links {
                         position: link.peer.position,
                         addr: link.peer.dest.addr,
                         timeouts,
+                        loses_large_packets: link.loses_large_packets(),
                     });
                 }
                 schedule(link, cx);

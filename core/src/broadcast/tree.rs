@@ -199,7 +199,7 @@ fn forwarding_delay(
         false => cx.peer_delay(member.profile.addr) / 2,
     };
     match links.get(member.profile.id) {
-        Some(link) if link.is_silent() => None,
+        Some(link) if link.is_silent() || link.loses_large_packets() => None,
         Some(link) => Some(late.max(link.delay(cx.now))),
         None => Some(late),
     }

@@ -286,6 +286,9 @@ impl Node {
                 && let Some(slot) = self.broadcast.slot_of(silent.id, silent.position, members)
             {
                 self.paths.on_link_timeout(slot, members, cx);
+                if silent.loses_large_packets {
+                    self.paths.pass_over_relay(silent.addr);
+                }
             }
         }
     }

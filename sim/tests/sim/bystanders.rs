@@ -37,6 +37,33 @@ fn a_query_reaches_the_members_behind_a_forwarder_that_has_just_become_lossy() {
     holds(text, 10);
 }
 
+/// Such a member acknowledges polls, so its link never stays silent.
+#[test]
+fn members_whose_paths_drop_large_packets_delay_no_events_of_others() {
+    let text = "lasts = '40s'
+        cluster = { nodes = 40, joined = true }
+        expect = { delivered_to_all_within = '200ms', except = [1, 6, 11, 16] }
+        work = [
+            { every = '200ms', until = '35s', event = { nodes = '17..40', payload = 460 } },
+            { every = '300ms', until = '35s', event = { nodes = '17..40', payload = 50 } },
+        ]
+        fault = [{ link = { mtu = 500, side = [1, 6, 11, 16] } }]";
+    holds(text, 4);
+}
+
+#[test]
+fn a_relay_that_drops_large_datagrams_is_replaced() {
+    let text = "lasts = '60s'
+        cluster = { nodes = 12, joined = true }
+        expect.pairs = true
+        work = [{ every = '300ms', from = '10s', until = '45s', message = { nodes = [0, 1], payload = 800 } }]
+        fault = [
+            { partition = { side = [0], other = [1] } },
+            { link = { mtu = 500, side = '2..5' } },
+        ]";
+    holds(text, 24);
+}
+
 #[test]
 fn a_hasty_member_shortens_no_default_tolerance_in_a_small_cluster() {
     let text = "lasts = '60s'

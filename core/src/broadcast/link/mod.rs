@@ -287,9 +287,11 @@ impl Link {
             self.queued_bytes += item.size;
             self.queue.push_front(item);
         }
-        // The members behind the peer were probably out of reach too, and it is closer to them.
         for item in &mut self.queue {
+            // The members behind the peer were probably out of reach too, and it is closer to them.
             item.is_reclaimed = false;
+            // The losses on the former path say nothing about the new one.
+            item.attempts = item.attempts.min(1);
         }
     }
 
@@ -312,6 +314,11 @@ impl Link {
 
     pub(super) const fn is_silent(&self) -> bool {
         self.timeouts >= SILENT_TIMEOUTS
+    }
+
+    /// Returns `true` if the peer answers, although its large packets keep timing out. Everything else waits behind those.
+    pub(super) const fn loses_large_packets(&self) -> bool {
+        self.losses > self.timeouts
     }
 
     /// Returns `true` if the peer has answered nothing for the whole lifetime of an item.

@@ -116,6 +116,18 @@ impl Paths {
         self.searches = searches;
     }
 
+    /// Lets the search for a peer try other relays before its current one, which passes challenges but loses large datagrams.
+    /// Only the last rounds return to it, so a short search would end a detour for which there is no other relay.
+    pub(crate) fn pass_over_relay(&mut self, peer: SocketAddr) {
+        if let Route::Relay(relay) = self.routes.get(peer)
+            && let Some(search) = self.searches.get_mut(&peer)
+            && search.rounds == ROUNDS
+        {
+            search.tried.push(relay);
+            self.relays.retain(|known| *known != relay);
+        }
+    }
+
     /// Makes a member the first relay that later searches try. As many are remembered as one round tries.
     pub(crate) fn prefer_relay(&mut self, relay: Slot) {
         self.backoff.end();
