@@ -287,11 +287,9 @@ impl Link {
             self.queued_bytes += item.size;
             self.queue.push_front(item);
         }
+        // The members behind the peer were probably out of reach too, and it is closer to them.
         for item in &mut self.queue {
-            // The members behind the peer were probably out of reach too, and it is closer to them.
             item.is_reclaimed = false;
-            // The losses on the former path say nothing about the new one.
-            item.attempts = item.attempts.min(1);
         }
     }
 
