@@ -198,13 +198,13 @@ impl Members {
         self.hasten_suspicion(slot, cx);
     }
 
-    /// Times the suspicions that came in batches. Once a cluster has become small, no verdict ends them.
-    pub(crate) fn time_batched_suspicions(&mut self, cx: &mut Cx) {
+    /// Times the suspicions of at least this `age` that came in batches, because no verdict is expected to end them.
+    pub(crate) fn time_batched_suspicions(&mut self, age: Duration, cx: &mut Cx) {
         if self.table.count(State::Suspect) == self.suspicions.len() {
             return;
         }
         for slot in 0..self.table.slots() {
-            if self.suspicions.get(slot).is_none() {
+            if self.suspicions.get(slot).is_none() && self.table.age(slot, cx.now) >= age {
                 self.hasten_suspicion(slot, cx);
             }
         }

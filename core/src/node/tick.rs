@@ -125,7 +125,8 @@ impl Node {
     fn expire_suspicions(&mut self) {
         self.expire_rounds();
         if !self.uses_batches() {
-            self.members.time_batched_suspicions(&mut self.cx);
+            self.members
+                .time_batched_suspicions(Duration::ZERO, &mut self.cx);
         }
         while let Some(expiry) = self.members.expire_suspicion(&mut self.cx) {
             match expiry {
@@ -254,6 +255,9 @@ impl Node {
         self.broadcast.reap(&self.cx);
         self.cx.reap_delays();
         self.members.reap_flapping(&self.cx);
+        // Repair replaces a missed verdict only until the peers have reaped its member.
+        let age = self.members.longest_suspicion(&self.cx) + self.cx.params.reap_interval;
+        self.members.time_batched_suspicions(age, &mut self.cx);
         let table = self.members.table();
         let is_gossiped = table.legacy() > 0 || !self.sends_by_tree();
         self.events

@@ -84,6 +84,11 @@ impl Members {
         suspicion_timeouts(&cx.params, Scale::of(self.table.live())).0
     }
 
+    /// Returns the timeout of a suspicion that no peer confirms.
+    pub(crate) fn longest_suspicion(&self, cx: &Cx) -> Duration {
+        suspicion_timeouts(&cx.params, Scale::of(self.table.live())).1
+    }
+
     /// Returns how long a prober keeps pinging a member before it announces a suspicion. With the probe itself, that
     /// covers a pause of three probe intervals. Most of the minimum timeout is left for a refutation.
     pub(crate) fn overdue_time(&self, cx: &Cx) -> Duration {

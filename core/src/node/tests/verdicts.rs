@@ -326,6 +326,22 @@ fn a_suspect_that_is_announced_at_another_address_is_timed_without_a_verdict() {
 }
 
 #[test]
+fn a_suspicion_whose_verdict_never_comes_ends_without_a_probe() {
+    for (is_down, status) in [(true, Status::Failed), (false, Status::Alive)] {
+        let mut cluster = suspected(&[7], Duration::ZERO);
+        if is_down {
+            cluster.down.insert(7);
+        }
+        let is_suspect = |it: &Cluster| it.nodes[0].member("node-7").unwrap().suspected();
+        cluster.run(45 * SECOND);
+        assert!(is_suspect(&cluster));
+        cluster.run(45 * SECOND);
+        assert!(!is_suspect(&cluster));
+        assert_eq!(cluster.status(0, 7), Some(status));
+    }
+}
+
+#[test]
 fn a_node_without_members_refutes_to_the_peer_that_has_forwarded_its_accusation() {
     let mut cluster = cluster();
     stop_probes(&mut cluster);
