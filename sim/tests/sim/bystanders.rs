@@ -52,16 +52,16 @@ fn members_whose_paths_drop_large_packets_delay_no_events_of_others() {
 }
 
 #[test]
-fn a_relay_that_drops_large_datagrams_is_replaced() {
+fn relays_that_drop_large_datagrams_are_replaced_one_after_another() {
     let text = "lasts = '60s'
-        cluster = { nodes = 5, joined = true }
+        cluster = { nodes = 12, joined = true }
         expect.pairs = true
         work = [{ every = '300ms', from = '10s', until = '45s', message = { nodes = [0, 1], payload = 800 } }]
         fault = [
             { partition = { side = [0], other = [1] } },
-            { link = { mtu = 500, side = [2] } },
+            { link = { mtu = 500, side = '2..5' } },
         ]";
-    holds(text, 16);
+    holds(text, 24);
 }
 
 #[test]
