@@ -41,7 +41,8 @@ const AILMENTS: [(&str, Keys); 12] = [
     ("far", Keys::Link("latency = '300ms'")),
     ("jitter", Keys::Link("latency = { from = '1ms', to = '600ms' }")),
     ("lossy", Keys::Link("loss = 0.3")),
-    ("small-mtu", Keys::Link("mtu = 500")),
+    // No event or query fits, so such a member acknowledges polls but cannot forward.
+    ("small-mtu", Keys::Link("mtu = 400")),
     ("flapping", Keys::Link("loss = 1.0, flap = { down = '3s', up = '3s' }")),
     ("thin", Keys::Fault("narrow", "nodes", "narrow.bytes_per_second = 4000\nnarrow.queue = 16000")),
     ("slow", Keys::Fault("slow", "nodes", "slow.per_input = '40ms'")),
