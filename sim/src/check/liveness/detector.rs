@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use serf_core::sorted::SortedMap;
-use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, Node, Params};
+use serf_core::{
+    Cause, Dissemination, Event, Instant, MemberEvent, MemberEventKind, Name, Node, Params,
+};
 
 use super::lone_failure::{LoneFailure, timeout};
 use crate::check::{Check, Observation, Tally, Verdict, What};
@@ -32,6 +34,8 @@ pub struct Suspicions {
     open: SortedMap<(usize, Name, u32), OpenSuspicion>,
     /// By node: the local start of the current round, the pings before it, and all pings.
     rounds: [(Instant, u64, u64); FOLLOWED_NODES],
+    /// By node: whether it has had a root since it started.
+    has_had_root: [bool; FOLLOWED_NODES],
     lone: LoneFailure,
     judged: u64,
     judged_in_full: u64,
@@ -63,8 +67,9 @@ impl Suspicions {
         let has_had_batch = |node: &Node| node.counters().batches > 0;
         let has_batches = world.node(node).is_some_and(has_had_batch);
         // In a large cluster, the timer runs from the first failed probe, which only its prober sees. A root gets
-        // the prober's verdict in a report, and so may never have received a batch.
+        // the prober's verdict in a report, and so may never have received a batch. Nor may a prober that has just joined.
         let is_timed_elsewhere = has_batches
+            || self.has_had_root[node]
             || matches!(event.cause, Cause::Declared { .. })
                 && world.nodes().any(|it| has_had_batch(it.1));
         let (shortest, excuse) = match &event.cause {
@@ -119,6 +124,7 @@ impl Check for Suspicions {
         match (seen.what, self.rounds.get_mut(index)) {
             (What::Started { .. }, Some(round)) => {
                 *round = Default::default();
+                self.has_had_root[index] = false;
                 self.open.retain(|key, _| key.0 != index);
             }
             (What::Event(Event::Suspected { member, by }), Some(_)) => {
@@ -151,6 +157,10 @@ impl Check for Suspicions {
 
     fn sample(&mut self, world: &World) {
         self.lone.sample(world);
+        for (index, node) in world.nodes().take_while(|it| it.0 < FOLLOWED_NODES) {
+            let has_root = matches!(node.dissemination(), Dissemination::Batches { .. });
+            self.has_had_root[index] |= has_root;
+        }
     }
 
     fn tally(&self) -> Tally {
