@@ -100,6 +100,34 @@ fn late_work_is_excused_only_if_over_a_quarter_of_the_members_are_sick() {
 }
 
 #[test]
+fn many_sick_members_excuse_no_direct_message() {
+    let text = "lasts = '30s'
+        cluster = { nodes = 12, joined = true }
+        work = [{ every = '1s', until = '10s', message = { nodes = [0, 1], payload = 4000 } }]
+        fault = [{ slow = { nodes = '6..', per_input = '30ms' } }]
+        hosts.bytes_per_second = 1000
+        expect.pairs = true";
+    let report = Trial::parse(text).unwrap().run(0);
+    assert!(
+        report.to_string().contains("did not acknowledge"),
+        "{report}"
+    );
+}
+
+#[test]
+fn legacy_members_are_no_witnesses_of_a_crash() {
+    let text = "lasts = '40s'
+        cluster = { nodes = 4, joined = true }
+        group = [{ nodes = [2], wires = 'memberlist' }]
+        config.detection_time = '24s'
+        fault = [{ at = '5s', crash.nodes = 0 }]
+        expect.pairs = true";
+    let report = Trial::parse(text).unwrap().run(0);
+    assert!(report.held(), "{report}");
+    assert_eq!(report.tally("detections between pairs"), Some(3));
+}
+
+#[test]
 fn a_key_that_arrives_before_the_deadline_still_excuses_the_work() {
     let text = "lasts = '8s'
         cluster = { nodes = 12, joined = true, keys = ['a'] }

@@ -7,7 +7,7 @@ use serf_core::{Event, Instant, MemberEventKind};
 
 use super::keys::Keys;
 use super::{Claim, History, Standing, Terms};
-use crate::check::{Observation, Settles, What};
+use crate::check::{Observation, Settles, What, WorkKind};
 use crate::hosts::{Gap, Host};
 use crate::network::Network;
 use crate::node_set::NodeSet;
@@ -269,11 +269,11 @@ impl Terms for Health {
 
     fn standing(&self, world: &World, claim: Claim) -> Standing {
         let Claim {
+            kind,
             origin,
             node,
             since,
             bound,
-            ..
         } = claim;
         let absence = |node| self.absence(world, node, since);
         if let Some(excuse) = absence(node).or_else(|| absence(origin)) {
@@ -286,8 +286,10 @@ impl Terms for Health {
         } else {
             return Standing::Excused(Excuse::PoorPath);
         };
+        // A direct message has no forwarder. At most it needs a relay, and good ones exist.
+        let has_forwarders = kind != WorkKind::Message;
         self.separation(world, origin, node, since)
-            .or_else(|| self.epidemic(world, origin, since))
+            .or_else(|| has_forwarders.then(|| self.epidemic(world, origin, since))?)
             .map_or(Standing::Due(due), Standing::Excused)
     }
 }

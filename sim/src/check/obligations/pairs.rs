@@ -21,6 +21,7 @@ const WORK_PROBES: u32 = 2;
 const FIRST_PROBE_PROBES: u32 = 12;
 
 /// The surviving members that are needed to tell a crash from a firewall: one that is refused, and two that confirm it.
+/// Legacy members take no part in that.
 const WITNESSES: usize = 3;
 
 /// Checks what two [healthy](Health) nodes owe each other:
@@ -108,10 +109,12 @@ impl Pairs {
         let is_observer = |&node: &usize| node != seen.node && world.lists_alive(node, seen.node);
         let observers: NodeSet = observers.filter(is_observer).collect();
         let is_refusing = !world.hosts[seen.node].off;
+        let is_witness = |&node: &usize| world.uses_native_wire(node);
+        let witnesses = observers.iter().filter(is_witness).count();
         self.crashes.push(Crash {
             node: seen.node,
             at: seen.at,
-            is_evident: is_refusing && observers.len() >= WITNESSES && self.crashes.is_empty(),
+            is_evident: is_refusing && witnesses >= WITNESSES && self.crashes.is_empty(),
             observers,
         });
     }
