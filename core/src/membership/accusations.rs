@@ -204,7 +204,7 @@ impl Members {
             return;
         }
         for slot in 0..self.table.slots() {
-            if self.suspicions.get(slot).is_none() && self.table.age(slot, cx.now) >= age {
+            if self.table.age(slot, cx.now) >= age && self.suspicions.get(slot).is_none() {
                 self.hasten_suspicion(slot, cx);
             }
         }

@@ -158,8 +158,11 @@ impl Check for Suspicions {
     fn sample(&mut self, world: &World) {
         self.lone.sample(world);
         for (index, node) in world.nodes().take_while(|it| it.0 < FOLLOWED_NODES) {
-            let has_root = matches!(node.dissemination(), Dissemination::Batches { .. });
-            self.has_had_root[index] |= has_root;
+            // Naming the root takes time linear in the number of members.
+            if !self.has_had_root[index] {
+                self.has_had_root[index] =
+                    matches!(node.dissemination(), Dissemination::Batches { .. });
+            }
         }
     }
 
