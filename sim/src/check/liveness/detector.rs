@@ -158,7 +158,6 @@ impl Check for Suspicions {
     fn sample(&mut self, world: &World) {
         self.lone.sample(world);
         for (index, node) in world.nodes().take_while(|it| it.0 < FOLLOWED_NODES) {
-            // Naming the root takes time linear in the number of members.
             if !self.has_had_root[index] {
                 self.has_had_root[index] =
                     matches!(node.dissemination(), Dissemination::Batches { .. });
