@@ -214,7 +214,7 @@ impl RepairHandler<'_> {
         };
         request.since = match topic {
             Topic::Members => self.members.clock.time().get(),
-            Topic::Events => self.events.log.floor().get(),
+            Topic::Events => self.events.log.needed_since().get(),
             Topic::GossipedEvents => self.events.gossiped.floor().get(),
             Topic::State | Topic::ClusterKeys => 0,
         };

@@ -58,9 +58,19 @@ impl EventLog {
         self.checksum
     }
 
-    /// Returns the time before which this node needs no events.
+    /// Returns the time before which this node skips the events that predate its membership.
     pub(crate) const fn floor(&self) -> LamportTime {
         self.floor
+    }
+
+    /// Returns the time before which a delta may leave events out. That is the floor, unless a peer has left out some
+    /// that were sent after it was set.
+    pub(crate) fn needed_since(&self) -> LamportTime {
+        self.gaps
+            .iter()
+            .filter(|(_, gap)| self.is_after_floor(gap.expected_seen))
+            .map(|(&origin, _)| self.last(origin))
+            .fold(self.floor, Ord::min)
     }
 
     pub(crate) fn entries(&self) -> Vec<Entry> {

@@ -35,7 +35,7 @@ fn released(log: &mut EventLog) -> Vec<Result<u64, Range<u64>>> {
 
 fn repair(log: &mut EventLog, peer: &EventLog) {
     let mut request = Request::everything(log.entries());
-    request.since = log.floor().get();
+    request.since = log.needed_since().get();
     let mut delta = Delta::new(usize::MAX);
     peer.delta(&request, Duration::ZERO, Instant::ZERO, &mut delta);
     for item in Items::new(&delta.list) {

@@ -79,6 +79,21 @@ fn many_gaps_in_the_events_of_one_sender_are_repaired_together() {
 }
 
 #[test]
+fn a_backlog_below_the_floor_arrives_as_quickly_as_any_other() {
+    for floor in [0, 1000] {
+        let mut cluster = Cluster::joined(2, Config::lan());
+        let log = &mut cluster.nodes[1].events.log;
+        log.raise_floor(LamportTime::new(floor), cluster.now);
+        cluster.run(SECOND);
+        for time in 1..=500 {
+            cluster.give_event(0, time, &[0; 400]);
+        }
+        cluster.run(3 * SECOND);
+        assert!(cluster.has_numbered(1, 500), "floor {floor}");
+    }
+}
+
+#[test]
 fn a_helper_compares_checksums_in_place_of_a_silent_member() {
     for asks_helper in [false, true] {
         let mut cluster = Cluster::joined(2, Config::lan());
