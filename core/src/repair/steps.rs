@@ -133,17 +133,17 @@ impl RepairHandler<'_> {
         }
     }
 
-    /// Asks a peer for a summary of its members, unless their checksum has matched a peer's.
+    /// Asks a peer for a summary of its members, if their checksum differs from the last one seen. A match does not end
+    /// the checks, because that peer may have missed the same batches.
     pub(crate) fn catch_up(&mut self) {
-        if self.batcher.is_merging(self.cx) {
-            return self.plan_catch_up();
-        }
-        if self.repair.last_members_checksum() != self.checksums().topics[Topic::Members as usize]
+        let seen = self.repair.last_members_checksum();
+        if !self.batcher.is_merging(self.cx)
+            && seen != self.checksums().topics[Topic::Members as usize]
             && let Some(peer) = self.random_peer_in_site()
         {
             self.send_repair(&peer, Topic::Members, RepairStep::Continue, &[]);
-            self.plan_catch_up();
         }
+        self.plan_catch_up();
     }
 
     /// Repairs, in both directions, what still differs after a push/pull that this node started.

@@ -44,7 +44,7 @@ pub(super) fn roots(cluster: &Cluster) -> Vec<usize> {
 }
 
 /// Makes `member` refute a suspicion, and returns how many nodes know that after `time`.
-fn refute(cluster: &mut Cluster, member: usize, time: Duration) -> usize {
+pub(super) fn refute(cluster: &mut Cluster, member: usize, time: Duration) -> usize {
     let accused = name(member);
     cluster.nodes[member].on_suspect(
         &Accusation {
@@ -357,41 +357,4 @@ fn a_member_that_is_suspected_before_its_announcement_is_reported_does_not_accus
     });
     let accusers: Vec<_> = accusers.collect();
     assert!(accusers.len() > NODES / 2 && !accusers.contains(&&name(7)));
-}
-
-/// A node may miss the batches that end a partition although all its probes have succeeded.
-#[test]
-fn a_healthy_node_that_refutes_also_plans_a_repair() {
-    let mut cluster = cluster();
-    let node = roots(&cluster)[50];
-    let refuted = cluster.nodes[node].cx.now;
-    refute(&mut cluster, node, Duration::ZERO);
-    let planned = cluster.nodes[node].cx.timers.at(Timer::CatchUp);
-    assert_eq!(planned, refuted + SECOND);
-}
-
-/// After a partition the small side probes rarely, and has missed the batches that revived it.
-#[test]
-fn a_node_that_refutes_in_poor_health_repairs_its_members_without_waiting_for_a_probe() {
-    let mut cluster = cluster();
-    for node in &mut cluster.nodes {
-        node.detector.adjust_health(7, &mut node.cx);
-    }
-    cluster.run(SECOND);
-    let roots = roots(&cluster);
-    let (subject, stale) = (roots[NODES - 1], &roots[50..60]);
-    let record = cluster.nodes[subject].own_record().clone();
-    let mut alive = record.alive();
-    (alive.name, alive.incarnation) = ("missed".into(), 1);
-    for (n, node) in cluster.nodes.iter_mut().enumerate() {
-        if !stale.contains(&n) {
-            node.on_alive(&alive, Source::Cluster);
-        }
-    }
-    for &n in stale {
-        refute(&mut cluster, n, Duration::ZERO);
-    }
-    cluster.run(3 * SECOND + SECOND / 2);
-    let knows = |n: &usize| cluster.nodes[*n].members.named(alive.name).is_some();
-    assert!(stale.iter().all(knows));
 }

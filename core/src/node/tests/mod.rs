@@ -5,6 +5,7 @@ mod answers;
 mod arrivals;
 mod batches;
 mod broadcast;
+mod catch_up;
 mod checkpoints;
 mod claims;
 mod cluster_keys;
