@@ -93,6 +93,7 @@ scenarios_hold! {
     a_stall_is_judged_by_the_settings_of_its_node: "54009387-stall-with-own-settings",
     a_reported_verdict_is_timed_by_its_prober: "56008078-report-before-any-batch",
     alone_among_many: "1-alone-among-many",
+    a_large_join_to_a_frozen_peer_ends_in_time: "340915-large-join-to-a-frozen-peer",
     equal_halves: "3-equal-halves",
     all_it_knew_moved: "106-all-it-knew-moved",
     damaged_event: "373-damaged-event",

@@ -69,6 +69,8 @@ impl FreshWork<'_> {
         let freezes_after = self.pick(&[SLOW_LINK / 2, SLOW_LINK * 3 / 2]);
         self.world.run_for(freezes_after)?;
         self.world.pause(peer);
+        // The deadline depends on the size of the request, which is written only after a round trip.
+        self.world.run_for(SLOW_LINK * 2)?;
         // Connecting, sending and receiving each have the full timeout. A sender cannot tell a frozen peer from a
         // slow link, on which its bytes would still be on their way.
         let deadline = |world: &World| {
