@@ -114,6 +114,24 @@ fn members_that_have_resumed_together_do_not_delay_the_next_detection() {
     holds(text, 4);
 }
 
+/// So many distant members amount to an outage, in which every suspect lags.
+#[test]
+fn many_distant_members_do_not_delay_the_verdict_on_a_crashed_one() {
+    let sick: Vec<_> = (3..60).step_by(4).chain([57]).collect();
+    let text = format!(
+        "lasts = '60s'
+        cluster = {{ nodes = 60, joined = true }}
+        work = [{{ until = '40s', every = '500ms', event.payload = 0 }}]
+        fault = [
+            {{ link = {{ side = {sick:?}, latency = '700ms' }} }},
+            {{ at = '40s', crash.nodes = [20] }},
+        ]"
+    );
+    // A distant member needs 2.1 s to receive the verdict and a refusal.
+    let is_prompt = |report: &Report| report.noticed_last[0] - report.noticed_first[0] < 2.5;
+    assert!(runs(&text, 5).filter(is_prompt).count() >= 3);
+}
+
 #[test]
 fn overloaded_members_do_not_delay_the_detection_of_several_failures() {
     let text = "lasts = '25s'

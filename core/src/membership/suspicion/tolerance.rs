@@ -127,6 +127,14 @@ impl Members {
         })
     }
 
+    /// Returns the lag of a suspect. One that refuses connections has no answer in any queue.
+    pub(super) fn lag_of_suspect(&self, slot: Slot, cx: &Cx) -> Duration {
+        match self.has_refused(slot, cx) {
+            true => Duration::ZERO,
+            false => self.lag(slot, cx),
+        }
+    }
+
     /// Returns `true` if only a refused connection can let a round that begins now end a suspicion.
     pub(crate) fn needs_refusal(&self, slot: Slot, cx: &Cx) -> bool {
         let is_early = |it: &Suspicion| cx.now < it.last_round(&cx.params);
@@ -142,7 +150,8 @@ impl Members {
         }
     }
 
-    /// Begins another round for a member whose refusal has missed that of its verdict, as it does from far away.
+    /// Begins another round for a member whose refusal has missed that of its verdict, as it does from far away. It also
+    /// replaces a round that waits for the member's lag, which would outlast the refusal.
     pub(crate) fn on_late_refusal(&mut self, member: &Name, cx: &mut Cx) {
         let Some(slot) = self.table.find(member.into()) else {
             return;
@@ -152,7 +161,8 @@ impl Members {
             && self.suspicions.get(slot).is_none()
             && self.may_fail_early(slot, cx)
         {
-            self.rounds.drop_deferred(verdict);
+            let end = cx.now + round_time(&cx.params);
+            self.rounds.drop_delayed(verdict, end);
             if !self.is_verifying(verdict) {
                 self.verify(alloc::vec![verdict], cx.name.clone(), cx);
             }

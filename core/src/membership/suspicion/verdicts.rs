@@ -86,9 +86,11 @@ impl Rounds {
         self.0.iter().map(next).min()
     }
 
-    /// Drops a verdict if it only waits.
-    pub(super) fn drop_deferred(&mut self, verdict: Verdict) {
-        for round in self.0.iter_mut().filter(|round| round.is_deferred) {
+    /// Drops a verdict if it only waits, or if its round lasts beyond `end`.
+    pub(super) fn drop_delayed(&mut self, verdict: Verdict, end: Instant) {
+        let is_delayed = |round: &&mut Round| round.is_deferred || round.end > end;
+        for round in self.0.iter_mut().filter(is_delayed) {
+            round.pinged.retain(|it| !it.repeats(verdict));
             round.unpinged.retain(|it| !it.repeats(verdict));
         }
     }
@@ -163,7 +165,7 @@ impl Members {
             self.pings.send(verdict.slot, cx);
             pinged.push(verdict);
         }
-        let lags = pinged.iter().map(|verdict| self.lag(verdict.slot, cx));
+        let lags = pinged.iter().map(|it| self.lag_of_suspect(it.slot, cx));
         let extension = lags.max().unwrap_or_default();
         let end = cx.now + round_time(&cx.params) + extension;
         // A longer round also needs a late ping, because the member may restart during it. Its ack gets a normal round.

@@ -3,6 +3,8 @@
 use super::*;
 use crate::membership::Source;
 use crate::membership::accusations::Silent;
+use crate::membership::suspicion::tolerance::Lead;
+use crate::membership::suspicion::verdicts::Verdict;
 use crate::wire::message::{Accusation, Ack};
 use crate::wire::native::read_packet;
 
@@ -93,6 +95,33 @@ fn only_an_isolated_refusal_is_accepted_before_the_shortest_timeout() {
         assert_eq!(node.alive_count(), alive);
         run(&mut node, 1, false);
         assert_eq!(node.alive_count(), 1);
+    }
+}
+
+#[test]
+fn a_refusal_ends_the_longer_round_of_a_member_that_lags() {
+    for (refuses, alive) in [(true, 1), (false, 2)] {
+        let mut cluster = Cluster::joined(2, Config::lan());
+        let node = &mut cluster.nodes[0];
+        let incarnation = node.members.table().get(1).expect("a member").incarnation;
+        let by = node.members.accuser("accuser".into(), &node.cx);
+        let change = node
+            .members
+            .on_batched_suspect(1, incarnation, by, &mut node.cx);
+        node.changed(change, Source::Cluster);
+        node.cx.on_declaration(addr(1), 4 * SECOND);
+        let verdict = Verdict {
+            slot: 1,
+            incarnation,
+            lead: Lead::UNSTATED,
+        };
+        node.members.verify([verdict].into(), name(2), &mut node.cx);
+        if refuses {
+            node.members.on_refusal(&name(1), &node.cx);
+            node.members.on_late_refusal(&name(1), &mut node.cx);
+        }
+        run(node, 1, false);
+        assert_eq!(node.alive_count(), alive);
     }
 }
 
