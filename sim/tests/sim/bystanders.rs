@@ -114,7 +114,7 @@ fn members_that_have_resumed_together_do_not_delay_the_next_detection() {
     holds(text, 4);
 }
 
-/// So many distant members amount to an outage, in which every suspect lags.
+/// With this many distant members, nodes extend the timeouts of every suspect.
 #[test]
 fn many_distant_members_do_not_delay_the_verdict_on_a_crashed_one() {
     let sick: Vec<_> = (3..60).step_by(4).chain([57]).collect();
