@@ -127,9 +127,11 @@ fn many_distant_members_do_not_delay_the_verdict_on_a_crashed_one() {
             {{ at = '40s', crash.nodes = [20] }},
         ]"
     );
-    // A distant member needs 2.1 s to receive the verdict and a refusal.
-    let is_prompt = |report: &Report| report.noticed_last[0] - report.noticed_first[0] < 2.5;
-    assert!(runs(&text, 5).filter(is_prompt).count() >= 3);
+    for report in runs(&text, 5) {
+        // A distant member needs 2.1 s to receive the verdict and a refusal.
+        let spread = report.noticed_last[0] - report.noticed_first[0];
+        assert!(spread < 2.5, "{report}");
+    }
 }
 
 #[test]
