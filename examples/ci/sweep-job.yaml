@@ -42,7 +42,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: explore
-          image: registry.example.com/serf-sim:0.1.6
+          image: registry.example.com/serf-sim:0.1.7
           command: [serf-sim]
           args: [explore, /scenario/cluster.toml, --seeds=0..20000, --shard=$(JOB_COMPLETION_INDEX)/8, --resume=/results/shard-$(JOB_COMPLETION_INDEX).json]
           resources:
@@ -67,7 +67,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: merge
-          image: registry.example.com/serf-sim:0.1.6
+          image: registry.example.com/serf-sim:0.1.7
           command: [sh, -c]
           args: [serf-sim merge /results/shard-*.json --junit /results/simulation.xml]
           volumeMounts:

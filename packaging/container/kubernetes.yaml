@@ -73,7 +73,7 @@ spec:
         - { name: key, secret: { secretName: serf } }
       containers:
         - name: serf
-          image: serf:0.1.6
+          image: serf:0.1.7
           args: [agent, -retry-join=serf-gossip, -retry-interval=5s, -log-format=json]
           env:
             - name: NAMESPACE
