@@ -7,7 +7,6 @@
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serf_derive::Saved;
 
 /// Distances, round trips and errors below this many seconds count as zero.
 pub(crate) const ZERO_THRESHOLD: f64 = 1e-6;
@@ -137,7 +136,7 @@ pub(crate) fn random_direction(mut draw: impl FnMut() -> u64) -> Vector {
 /// A coordinate of half the size, for storage and for acks.
 ///
 /// Rounding to `f32` changes each number by at most 2^-24 of its value: 6 ns in 0.1 s.
-#[derive(Debug, Clone, Copy, PartialEq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CompactCoordinate {
     vec: [f32; Coordinate::DIMENSIONS],
     error: f32,

@@ -3,7 +3,6 @@
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
-use serf_derive::Saved;
 
 use crate::clock::{CEILING, LamportTime};
 use crate::name::Name;
@@ -63,7 +62,7 @@ impl Intent {
 }
 
 /// An owned intent, as it is gossiped.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct QueuedIntent {
     pub(crate) name: Name,
     pub(crate) intent: Intent,

@@ -159,11 +159,6 @@ mod repair;
 mod rng;
 mod secret;
 pub mod snapshot;
-#[cfg(feature = "internal")]
-pub mod sorted;
-#[cfg(not(feature = "internal"))]
-#[allow(dead_code, unreachable_pub, reason = "our other crates use it too")]
-mod sorted;
 mod spread;
 mod stats;
 mod status;

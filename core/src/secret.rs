@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Deref;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize as _, Zeroizing};
 
 /// Bytes that are overwritten when they are dropped, and not printed.
-#[derive(Clone, PartialEq, Eq, Saved)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Secret(Zeroizing<Box<[u8]>>);
 
 impl From<&[u8]> for Secret {

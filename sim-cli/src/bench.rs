@@ -11,9 +11,10 @@ mod membership;
 mod repair;
 mod withheld;
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use serde_json::json;
-use serf_core::sorted::SortedMap;
 use serf_sim::scenario::{Cluster, Report, quantile};
 use serf_sim_report::table::percentile;
 use serf_sim_report::table::{TOO_FEW, counted, seconds, table};
@@ -174,7 +175,7 @@ struct Row {
     #[serde(skip_serializing_if = "Option::is_none")]
     beside: Option<String>,
     /// Keyed by name, such as `p50`.
-    percentiles: SortedMap<&'static str, f64>,
+    percentiles: BTreeMap<&'static str, f64>,
     seconds: Vec<f64>,
     failed: usize,
     /// Whether only JSON has the times.

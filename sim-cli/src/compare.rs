@@ -1,9 +1,8 @@
 //! `serf-sim compare`: two configurations, or two results, side by side.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use serf_core::sorted::SortedSet;
 use serf_sim::scenario::{Report, TAIL};
 use serf_sim_report::table::{TOO_FEW, heading, optional, table};
 use serf_sim_report::withheld::{WITHHELD, Withheld, legend};
@@ -116,7 +115,7 @@ fn rows(a: &Side, b: &Side) -> Vec<Vec<String>> {
     let mut rows = Vec::new();
     let faults = || {
         let both = a.numbers.fault_names().chain(b.numbers.fault_names());
-        both.collect::<SortedSet<_>>().into_iter()
+        both.collect::<BTreeSet<_>>().into_iter()
     };
     let (left, right) = (a.numbers.named(faults()), b.numbers.named(faults()));
     let mut names: Vec<&str> = left.iter().map(|(name, _)| *name).collect();
@@ -146,7 +145,7 @@ fn rows(a: &Side, b: &Side) -> Vec<Vec<String>> {
     }
     if a.means.is_some() || b.means.is_some() {
         let (one, other) = (a.means(), b.means());
-        let names: SortedSet<&String> = one.keys().chain(other.keys()).collect();
+        let names: BTreeSet<&String> = one.keys().chain(other.keys()).collect();
         for name in names {
             let mean = |of: &BTreeMap<String, f64>| Some(of.get(name).copied().unwrap_or(0.0));
             let label = format!("{name}, mean per seed");

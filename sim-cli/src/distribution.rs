@@ -1,9 +1,8 @@
 //! Distributions of statistics over many seeds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::{SharedSort, SortedSet};
 use serf_sim::scenario::{Report, TAIL, quantile};
 use serf_sim_report::table::{rank, resolves};
 use serf_sim_report::withheld::Withheld;
@@ -180,8 +179,8 @@ pub(crate) struct Numbers {
     /// The count of each fault per seed, omitting seeds without that fault.
     faults: BTreeMap<String, Distribution>,
     /// The statistics that tables withhold, because the model of HashiCorp's agent cannot predict them.
-    #[serde(default, skip_serializing_if = "SortedSet::is_empty")]
-    withheld: SortedSet<String>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    withheld: BTreeSet<String>,
 }
 
 impl Numbers {
@@ -269,7 +268,7 @@ impl Numbers {
             (name.as_str(), all.padded(self.seeds))
         });
         let mut named = Vec::from_iter(of.chain(faults));
-        named.shared_sort_by_key(|it| rank(it.0));
+        named.sort_by_key(|it| rank(it.0));
         named
     }
 

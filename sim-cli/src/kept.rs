@@ -1,9 +1,9 @@
 //! `explore --failures DIR`: keeps failures as shrunk scenarios, and runs them again before each sweep.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serf_core::sorted::{SharedSort, SortedMap, SortedSet};
 use serf_sim::scenario::model::{Model, Rate, failure_kind};
 use serf_sim::scenario::{Report, Trial};
 use serf_sim_report::table::{counted, heading};
@@ -38,14 +38,14 @@ impl Options {
         &self,
         sweep: &Scenarios,
         jobs: Option<usize>,
-    ) -> Result<SortedSet<String>, BadInput> {
+    ) -> Result<BTreeSet<String>, BadInput> {
         let Some(directory) = &self.failures else {
-            return Ok(SortedSet::new());
+            return Ok(BTreeSet::new());
         };
         let kept = files(directory)?
             .into_iter()
             .map(|path| Kept::load(path, sweep));
-        let mut failing = SortedSet::new();
+        let mut failing = BTreeSet::new();
         for kept in kept.collect::<Result<Vec<_>, _>>()? {
             failing.extend(kept.rerun(Limits::new(jobs, None))?);
         }
@@ -116,13 +116,13 @@ fn files(directory: &Path) -> Result<Vec<String>, BadInput> {
             files.push(path.to_string_lossy().into_owned());
         }
     }
-    files.shared_sort();
+    files.sort();
     Ok(files)
 }
 
 /// Orders failures so that the first of each kind comes before the second of any.
 fn different_kinds_first<'a>(failures: &[&'a Failed]) -> Vec<&'a Failed> {
-    let mut seen = SortedMap::<String, usize>::new();
+    let mut seen = BTreeMap::<String, usize>::new();
     let mut ranked = Vec::new();
     for &failed in failures {
         let kind = failed
@@ -133,7 +133,7 @@ fn different_kinds_first<'a>(failures: &[&'a Failed]) -> Vec<&'a Failed> {
         *count += 1;
         ranked.push((*count, failed));
     }
-    ranked.shared_sort_by_key(|(count, _)| *count);
+    ranked.sort_by_key(|(count, _)| *count);
     ranked.into_iter().map(|(_, failed)| failed).collect()
 }
 

@@ -1,13 +1,13 @@
 //! Runs simulations in parallel.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use serf_core::sorted::SortedMap;
 use serf_sim::chronicle::Chain;
 use serf_sim::scenario::{Report, Trial, Wrong};
 
@@ -107,7 +107,7 @@ pub(crate) fn spread_with<R: Send>(
     mut take: impl FnMut(&ProgressBar, u64, R),
 ) -> bool {
     // The results wait here, so that the threads and their channel are compiled only once.
-    let results = Mutex::new(SortedMap::new());
+    let results = Mutex::new(BTreeMap::new());
     let results = || results.lock().expect("nothing panics under this lock");
     let run = |nth, stop: &Stop<'_>| {
         let Some(result) = run(nth, stop) else {
@@ -178,7 +178,7 @@ fn schedule(
             }
         };
         // Reorder the results, so that the output is deterministic.
-        let mut early = SortedMap::new();
+        let mut early = BTreeMap::new();
         let mut next = 0;
         for (nth, result) in reports {
             bar.inc(1);

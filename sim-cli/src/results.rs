@@ -1,9 +1,8 @@
 //! The results of exploring many seeds, which can be merged across shards.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::{SharedSort, SortedSet};
 use serf_sim::scenario::model::VERDICTS;
 use serf_sim::scenario::{Report, TAIL};
 use serf_sim_report::table::{TOO_FEW, counted, heading, optional, table};
@@ -33,7 +32,7 @@ pub(crate) struct Results {
     pub(crate) format: u64,
     /// The versions that ran the seeds. Those before 0.1.6 did not say.
     #[serde(default)]
-    pub(crate) versions: SortedSet<String>,
+    pub(crate) versions: BTreeSet<String>,
     /// The arguments that select the scenario, or empty for random scenarios.
     pub(crate) scenario: String,
     /// `passed`, `failed` or `interrupted`, like the exit code.
@@ -50,14 +49,14 @@ pub(crate) struct Results {
     pub(crate) subject: Option<Subject>,
     /// The shards that these results cover.
     #[serde(default)]
-    pub(crate) parts: SortedSet<Part>,
+    pub(crate) parts: BTreeSet<Part>,
     /// The shards that were interrupted, or ran out of time before any seed finished. They count as
     /// failed.
     #[serde(default)]
-    pub(crate) unfinished: SortedSet<Part>,
+    pub(crate) unfinished: BTreeSet<Part>,
     /// A line for each kept scenario that still fails, or was interrupted.
-    #[serde(default, skip_serializing_if = "SortedSet::is_empty")]
-    pub(crate) kept_failures: SortedSet<String>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) kept_failures: BTreeSet<String>,
     /// The number of seeds in those shards.
     pub(crate) wanted: u64,
     /// The seeds that ran.
@@ -87,7 +86,7 @@ impl Results {
     pub(crate) fn of(scenario: &str, subject: Subject, parts: &[Part]) -> Self {
         Self {
             format: FORMAT,
-            versions: SortedSet::from_iter([serf_core::BUILD.to_owned()]),
+            versions: BTreeSet::from_iter([serf_core::BUILD.to_owned()]),
             scenario: scenario.to_owned(),
             subject: Some(subject),
             parts: parts.iter().copied().collect(),
@@ -162,7 +161,7 @@ impl Results {
 
     /// Returns up to eight missing shards of each sweep. One without a seed is never missing.
     pub(crate) fn missing(&self) -> Vec<Part> {
-        let begun: SortedSet<Part> = self.parts.iter().map(Part::sweep).collect();
+        let begun: BTreeSet<Part> = self.parts.iter().map(Part::sweep).collect();
         // A sweep that resumes one shard does not call for the other shards of its range, if they have run.
         let covered = Part::union(self.parts.iter());
         let is_missing = |part: &Part| {
@@ -190,7 +189,7 @@ impl Results {
         });
         self.parts = parts.collect();
         self.coverage = Coverage::of(&self.faults, &self.checks);
-        self.failures.shared_sort_by_key(|failed| failed.seed);
+        self.failures.sort_by_key(|failed| failed.seed);
         self.unlisted_failures += self.failures.len().saturating_sub(MAX_FAILURES) as u64;
         self.failures.truncate(MAX_FAILURES);
         for later in self.failures.iter_mut().skip(1) {

@@ -4,7 +4,6 @@ use std::io::IsTerminal;
 use std::time::Instant;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use serf_core::sorted::SharedSort;
 use serf_sim::World;
 use serf_sim::check::Check;
 use serf_sim::scenario::{Report, TAIL, Trial};
@@ -223,7 +222,7 @@ fn summarize(scenario: &Trial, report: &Report, withheld: &Withheld, took: f64) 
     }
     let mut totals = report.totals();
     totals.retain(|(name, _)| !is_of_sides(name));
-    totals.shared_sort_by_key(|it| rank(it.0));
+    totals.sort_by_key(|it| rank(it.0));
     let totals = totals
         .into_iter()
         .map(|(name, value)| vec![heading(name), withheld.cell(name, number(value))]);

@@ -2,8 +2,6 @@
 
 use std::ops::Range;
 
-use serf_core::sorted::SharedSort;
-
 use crate::seeds::{Part, Seeds};
 
 /// Seeds in ascending order, each once.
@@ -28,7 +26,7 @@ impl SeedList {
         let mut ranges = ranges.filter(|ranges| !ranges.is_empty()).ok_or(
             "expected A..B with A less than B, such as 0..1000, or a list such as 3,17,100..200",
         )?;
-        ranges.shared_sort_by_key(|range| range.start);
+        ranges.sort_by_key(|range| range.start);
         let mut parts: Vec<Part> = Vec::new();
         for Range { start, end } in ranges {
             match parts.last_mut().filter(|last| start <= last.end) {

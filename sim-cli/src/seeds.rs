@@ -1,12 +1,11 @@
 //! Sets of seeds whose memory does not grow with their size.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeSet, BinaryHeap};
 use std::fmt;
 
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serf_core::sorted::SortedSet;
 
 /// A shard: the seeds in `first..end` for which `seed % of == nth`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -38,14 +37,14 @@ impl Part {
 
     /// Returns the number of seeds that are in any of the parts, which may overlap.
     pub(crate) fn union<'a>(parts: impl Iterator<Item = &'a Self> + Clone) -> u64 {
-        let borders = SortedSet::from_iter(parts.clone().flat_map(|part| [part.first, part.end]));
+        let borders = BTreeSet::from_iter(parts.clone().flat_map(|part| [part.first, part.end]));
         let intervals = borders.iter().zip(borders.iter().skip(1));
         let counts = intervals.map(|(&first, &end)| {
             let covering = parts
                 .clone()
                 .filter(|part| part.first <= first && end <= part.end);
             // The seeds of all these shards repeat with a common period.
-            let periods = SortedSet::from_iter(covering.clone().map(|part| part.of));
+            let periods = BTreeSet::from_iter(covering.clone().map(|part| part.of));
             let period = periods
                 .into_iter()
                 .fold(1, u64::saturating_mul)
@@ -58,7 +57,7 @@ impl Part {
                     ..*part
                 });
                 let seeds = cut.flat_map(|part| (0..part.len()).map(move |index| part.seed(index)));
-                SortedSet::from_iter(seeds).len() as u64
+                BTreeSet::from_iter(seeds).len() as u64
             };
             (end - first) / period * count(period) + count((end - first) % period)
         });

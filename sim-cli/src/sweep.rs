@@ -1,9 +1,8 @@
 //! `serf-sim sweep`: runs a scenario with several values of its settings or faults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use serf_core::sorted::{SharedSort, SortedSet};
 use serf_sim::scenario::TAIL;
 use serf_sim_report::table::{PASSED, TOO_FEW, heading, is_named, optional, rank, table};
 use serf_sim_report::withheld::{WHY, WITHHELD, Withheld, legend};
@@ -86,7 +85,7 @@ pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
     }
     name(&mut points);
     let mut names = names(args, &points)?;
-    names.shared_sort_by_key(|it| rank(it));
+    names.sort_by_key(|it| rank(it));
     match args.json {
         true => print_json(&stored(args, &points, &names)),
         false => print(args, &points, &names),
@@ -145,7 +144,7 @@ fn prepare(args: &Args) -> Result<(Vec<Point>, Vec<Scenarios>), BadInput> {
 /// Fills in `Point::named`. A fault that occurred at any point gets an entry at every point.
 fn name(points: &mut [Point]) {
     let faults = points.iter().flat_map(|it| it.numbers.fault_names());
-    let faults: SortedSet<String> = faults.cloned().collect();
+    let faults: BTreeSet<String> = faults.cloned().collect();
     for point in points {
         let named = point.numbers.named(faults.iter()).into_iter();
         point.named = named.map(|(name, of)| (name.to_owned(), of)).collect();
@@ -155,10 +154,10 @@ fn name(points: &mut [Point]) {
 /// Returns the statistics to show: those selected by `--show`, or else all but the fault counts.
 fn names(args: &Args, points: &[Point]) -> Result<Vec<String>, BadInput> {
     let all = points.iter().flat_map(|point| point.named.keys());
-    let all: SortedSet<&String> = all.collect();
+    let all: BTreeSet<&String> = all.collect();
     if args.show.is_empty() {
         let faults = points.iter().flat_map(|it| it.numbers.fault_names());
-        let faults: SortedSet<&String> = faults.collect();
+        let faults: BTreeSet<&String> = faults.collect();
         return Ok(all.difference(&faults).map(|it| (*it).clone()).collect());
     }
     let has = |words: &String| all.iter().any(|name| is_named(name, words));

@@ -21,7 +21,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Instant, SystemTime};
 
-use serf_core::sorted::SharedSort;
 use serf_core::{Event, MemberEvent, UserEvent};
 use serf_tokio::files::Store;
 use serf_tokio::{CallError, Handle, JoinError, Joined, Stats, Stopped};
@@ -306,7 +305,7 @@ impl Agent {
         let slow = lock(&self.culprits).names(&[Cause::Slow, Cause::Stalling]);
         let mut lossy = lock(&self.culprits).names(&[Cause::Lossy]);
         lossy.extend(self.losses.members());
-        lossy.shared_sort();
+        lossy.sort();
         lossy.dedup();
         readings.extend(crate::monitoring::telemetry::of_lossy(&lossy));
         readings.extend(crate::monitoring::telemetry::of_slow(&slow));

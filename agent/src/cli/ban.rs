@@ -1,9 +1,9 @@
 //! `serf ban`
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use jiff::Timestamp;
-use serf_core::sorted::SortedMap;
 
 use super::command::{Failure, Run};
 use super::output::{Format, complain, say, say_json};
@@ -95,7 +95,7 @@ async fn list(client: &Client, format: Format) -> Result<(), Failure> {
         (name, format!("{time:.0}"))
     });
     match format {
-        Format::Json => say_json(&dated.collect::<SortedMap<_, _>>()),
+        Format::Json => say_json(&dated.collect::<BTreeMap<_, _>>()),
         Format::Text => {
             dated.for_each(|(name, time)| say(format_args!("{}\t{time}", text::line(&name))))
         }

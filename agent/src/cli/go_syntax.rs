@@ -5,8 +5,6 @@ use std::fmt::{self, Formatter, Write};
 
 use rmpv::Value;
 
-use serf_core::sorted::SharedSort;
-
 /// A value that stands alone.
 pub(super) struct Alone<'a>(pub(super) &'a Value);
 
@@ -42,7 +40,7 @@ impl fmt::Display for Inside<'_> {
                 f.write_str("map[interface {}]interface {}{")?;
                 let pair = |(key, value)| format!("{}:{}", Inside(key), Inside(value));
                 let mut pairs: Vec<String> = pairs.iter().map(|(k, v)| pair((k, v))).collect();
-                pairs.shared_sort();
+                pairs.sort();
                 write_list(pairs, f)
             }
             other => write!(f, "{other}"),

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use serde::Serialize;
-use serf_core::sorted::{SharedSort, SortedMap};
 
 use super::command::{Failure, Run};
 use super::output::{Format, say, say_json, say_table};
@@ -72,7 +71,7 @@ struct Entry {
     port: u16,
     tags: BTreeMap<String, String>,
     status: String,
-    protocol: SortedMap<&'static str, u8>,
+    protocol: BTreeMap<&'static str, u8>,
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<String>,
 }
@@ -89,7 +88,7 @@ impl From<Member> for Entry {
             name: member.name,
             tags: member.tags,
             status: member.status,
-            protocol: SortedMap::from_iter([
+            protocol: BTreeMap::from_iter([
                 ("min", member.delegate_min),
                 ("max", member.delegate_max),
                 ("version", member.delegate_cur),
@@ -146,7 +145,7 @@ impl Run for Members {
             .await
             .map_err(failed("Error retrieving members"))?;
         let mut entries: Vec<Entry> = members.into_iter().map(Entry::from).collect();
-        entries.shared_sort_by(|a, b| a.name.cmp(&b.name));
+        entries.sort_by(|a, b| a.name.cmp(&b.name));
         let format = Format::parse(&self.format)?;
         // Member records must equal those of HashiCorp's agent, so the extensions are statistics.
         let mut stats = Stats::new();

@@ -4,8 +4,6 @@ use std::process::ExitCode;
 
 use rmpv::Value;
 
-use serf_core::sorted::SharedSort;
-
 use super::command::{Failure, Run, interrupts};
 use super::go_syntax::Alone;
 use super::output::say;
@@ -78,7 +76,7 @@ fn print_event(record: &Value) {
         .iter()
         .map(|(key, value)| format!("\t{}: {}", key.as_str().unwrap_or("?"), Alone(value)))
         .collect();
-    lines.shared_sort();
+    lines.sort();
     for line in lines {
         say(line);
     }

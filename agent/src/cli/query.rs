@@ -1,11 +1,10 @@
 //! `serf query`
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use regex::Regex;
 use serde::Serialize;
-use serf_core::sorted::SortedSet;
 
 use super::command::{Failure, Run, interrupts};
 use super::output::{Format, complain, say, say_bytes, say_json};
@@ -86,7 +85,7 @@ impl Run for Query {
         let payload = self.sign.payload(&client, &message).await?;
         let mut addressed = match self.require_all {
             true => addressed(&client, &self.node, &tags).await?,
-            false => SortedSet::new(),
+            false => BTreeSet::new(),
         };
         let request = QueryRequest {
             filter_nodes: (!self.node.is_empty()).then(|| self.node.clone()),
@@ -176,12 +175,12 @@ async fn addressed(
     client: &Client,
     nodes: &[String],
     tags: &BTreeMap<String, String>,
-) -> Result<SortedSet<String>, Failure> {
+) -> Result<BTreeSet<String>, Failure> {
     let mut members = client
         .members()
         .await
         .map_err(failed("Error sending query"))?;
-    let mut addressed = SortedSet::from_iter(nodes.iter().cloned());
+    let mut addressed = BTreeSet::from_iter(nodes.iter().cloned());
     if nodes.is_empty() {
         members.retain(|member| member.status == "alive");
         addressed.extend(members.iter().map(|member| member.name.clone()));

@@ -2,10 +2,9 @@
 
 mod explanation;
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Instant;
-
-use serf_core::sorted::SortedSet;
 
 use super::command::{Failure, Run, interrupts};
 use super::output::{Format, complain, say};
@@ -38,8 +37,8 @@ pub(super) struct Reachability {
 /// Who was there and who answered.
 #[derive(Debug, Default)]
 struct Test {
-    live: SortedSet<String>,
-    acked: SortedSet<String>,
+    live: BTreeSet<String>,
+    acked: BTreeSet<String>,
     /// Answers, repeated ones included.
     acks: usize,
     repeated: bool,
@@ -139,7 +138,7 @@ impl Test {
     fn judge(&self) -> (Vec<String>, bool) {
         let mut lines = Vec::new();
         let mut say = |line: &str| lines.push(line.to_owned());
-        let mut differ = |title: &str, a: &SortedSet<String>, b: &SortedSet<String>, why: &str| {
+        let mut differ = |title: &str, a: &BTreeSet<String>, b: &BTreeSet<String>, why: &str| {
             say(title);
             for name in a.difference(b) {
                 say(&format!("\t{name}"));

@@ -2,11 +2,11 @@
 
 mod report;
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serf_core::sorted::SortedSet;
 
 use super::command::{Failure, Run, interrupts};
 use super::output::{Format, complain, say_json, say_table};
@@ -181,7 +181,7 @@ impl Rollout {
     /// Fails unless the arguments describe the stored step. That comes from a cluster key, which has no signature.
     fn confirm(&self, stored: &Step) -> Result<(), Failure> {
         let given = self.new_step()?;
-        let nodes = |step: &Step| SortedSet::from_iter(step.nodes.iter().cloned());
+        let nodes = |step: &Step| BTreeSet::from_iter(step.nodes.iter().cloned());
         for (what, is_equal) in [
             ("name", given.name == stored.name),
             ("payload", given.payload == stored.payload),

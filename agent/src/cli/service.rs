@@ -6,7 +6,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use serde_json::json;
-use serf_core::sorted::SharedSort;
 use serf_tokio::files::json_text;
 
 use super::command::{Failure, Run, read_input};
@@ -237,7 +236,7 @@ impl Service {
         if instances.is_empty() {
             super::remote::warn_of_lag(client).await;
         }
-        instances.shared_sort_by(|a, b| (&a.service, &a.node).cmp(&(&b.service, &b.node)));
+        instances.sort_by(|a, b| (&a.service, &a.node).cmp(&(&b.service, &b.node)));
         let row = |it: ServiceInstance| {
             let mut row = vec![it.service, it.address, it.state, it.node];
             if self.detailed {

@@ -2,10 +2,10 @@
 
 mod write;
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use serde::Serialize;
-use serf_core::sorted::SortedMap;
 
 use super::command::{Failure, Run};
 use super::output::{Format, complain_lines, say, say_bytes, say_json};
@@ -206,7 +206,7 @@ impl State {
         }
         if self.export {
             let values = entries.into_iter().map(|it| (it.key, it.value));
-            say_json(&values.collect::<SortedMap<_, _>>());
+            say_json(&values.collect::<BTreeMap<_, _>>());
             return Ok(ExitCode::SUCCESS);
         }
         let entries: Vec<Shown> = entries.into_iter().map(Shown::from).collect();

@@ -3,8 +3,6 @@
 use std::io;
 use std::net::IpAddr;
 
-use serf_core::sorted::SharedSort;
-
 use super::InvalidConfig;
 use crate::text::without_brackets;
 
@@ -24,7 +22,7 @@ pub struct Interface {
 pub fn interfaces() -> io::Result<Vec<Interface>> {
     let mut found = if_addrs::get_if_addrs()?;
     found.retain(if_addrs::Interface::is_oper_up);
-    found.shared_sort_by_key(|interface| interface.index);
+    found.sort_by_key(|interface| interface.index);
     let entry = |found: if_addrs::Interface| Interface {
         ip: found.ip(),
         name: found.name,

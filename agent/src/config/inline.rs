@@ -3,7 +3,6 @@
 use std::ffi::OsString;
 
 use serde_json::{Value, json};
-use serf_core::sorted::SharedSort;
 use zeroize::Zeroizing;
 
 use super::Document;
@@ -24,7 +23,7 @@ impl Document {
     ) -> Result<Self, String> {
         let mut all = Self::default();
         let mut variables: Vec<_> = variables.into_iter().collect();
-        variables.shared_sort();
+        variables.sort();
         for (name, value) in variables {
             let name = name.to_string_lossy();
             let Some(key) = name.strip_prefix(PREFIX) else {

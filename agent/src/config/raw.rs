@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value};
-use serf_core::sorted::SharedSort;
 use zeroize::Zeroizing;
 
 use super::merge::{Merge, config};
@@ -225,7 +224,7 @@ pub(super) fn files(path: &Path) -> Result<Vec<PathBuf>, ConfigFileError> {
             files.push(file);
         }
     }
-    files.shared_sort();
+    files.sort();
     Ok(files)
 }
 

@@ -3,7 +3,6 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use serf_core::sorted::SharedSort;
 use serf_core::{Member, Status};
 use serf_tokio::Handle;
 
@@ -93,7 +92,7 @@ pub(super) async fn seeds(node: &Handle) -> Vec<SocketAddr> {
     members.retain(|it| {
         it.name() != node.name() && matches!(it.status(), Status::Alive | Status::Failed)
     });
-    members.shared_sort_by_key(|it| it.status() == Status::Failed);
+    members.sort_by_key(|it| it.status() == Status::Failed);
     members.iter().map(Member::addr).take(SEEDS).collect()
 }
 

@@ -1,12 +1,12 @@
 //! Reaps orphans when the agent is process 1 of a container. They become its children, and stay in the
 //! process table until it waits for them.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::time::Duration;
 
 use rustix::process::{Pid, WaitOptions, waitpid};
-use serf_core::sorted::SortedSet;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// How long the task that spawned a process has to wait for it. After that, it counts as an orphan.
@@ -18,13 +18,13 @@ pub(super) async fn run() -> io::Result<()> {
         return Ok(());
     }
     let mut ended = signal(SignalKind::child())?;
-    let mut known = SortedSet::new();
+    let mut known = BTreeSet::new();
     loop {
         if known.is_empty() {
             ended.recv().await;
         }
         tokio::time::sleep(UNCLAIMED).await;
-        let found: SortedSet<_> = zombies(1).collect();
+        let found: BTreeSet<_> = zombies(1).collect();
         for process in found.intersection(&known) {
             // Another task may have reaped it already.
             let _ = waitpid(Pid::from_raw(process.id), WaitOptions::NOHANG);

@@ -1,11 +1,10 @@
 //! The events that wait for one handler, and their entries in the store.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serf_core::MemberEventKind;
-use serf_core::sorted::SortedSet;
 use serf_tokio::Member;
 use serf_tokio::files::Transaction;
 use tokio::time::Instant;
@@ -217,8 +216,8 @@ impl Backlog {
         members: &[Member],
         transaction: &mut Transaction,
     ) -> bool {
-        let names: SortedSet<_> = members.iter().map(Member::name).collect();
-        let places: SortedSet<_> = members.iter().map(|it| (it.name(), it.addr())).collect();
+        let names: BTreeSet<_> = members.iter().map(Member::name).collect();
+        let places: BTreeSet<_> = members.iter().map(|it| (it.name(), it.addr())).collect();
         let waiting = self.events.iter().filter_map(|job| job.members(kind));
         // A handler must learn of each address that it has to remove.
         let by_address = matches!(kind, MemberEventKind::Failed | MemberEventKind::Leave)

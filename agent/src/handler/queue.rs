@@ -1,8 +1,8 @@
 //! Turns events into jobs, keeps the jobs in the store, and carries them over a reload or a restart.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serf_core::sorted::{SharedSort, SortedMap, SortedSet};
 use serf_tokio::files::{Store, Transaction};
 use tokio::time::Instant;
 
@@ -22,7 +22,7 @@ pub(super) struct Queue {
     /// Whether jobs are saved.
     durable: bool,
     next_event: u64,
-    losses: SortedMap<Arc<str>, HandlerStats>,
+    losses: BTreeMap<Arc<str>, HandlerStats>,
 }
 
 impl Queue {
@@ -73,7 +73,7 @@ impl Queue {
     /// Queues a job for each handler that wants the event.
     pub(super) fn push(&mut self, event: &Arc<AgentEvent>, transaction: &mut Transaction) {
         self.next_event += 1;
-        self.dispatch(self.next_event - 1, event, &SortedSet::new(), transaction);
+        self.dispatch(self.next_event - 1, event, &BTreeSet::new(), transaction);
     }
 
     /// Queues a job that the previous program of this process could not save.
@@ -107,7 +107,7 @@ impl Queue {
     }
 
     /// Returns the numbers of each command that is configured or has lost a job.
-    pub(super) fn stats(&self) -> SortedMap<Arc<str>, HandlerStats> {
+    pub(super) fn stats(&self) -> BTreeMap<Arc<str>, HandlerStats> {
         let mut stats = self.losses.clone();
         for (command, stats) in &mut stats {
             // A handler that was removed can never succeed again.
@@ -139,8 +139,8 @@ impl Queue {
     }
 
     /// Gives the jobs of removed commands to added ones, so that editing a handler loses no event.
-    fn reassign(&mut self, before: &SortedSet<String>, transaction: &mut Transaction) {
-        let commands: SortedSet<_> = self.scripts.iter().map(|it| it.command.as_str()).collect();
+    fn reassign(&mut self, before: &BTreeSet<String>, transaction: &mut Transaction) {
+        let commands: BTreeSet<_> = self.scripts.iter().map(|it| it.command.as_str()).collect();
         for command in before {
             transaction.delete(COMMANDS, command.as_str());
         }
@@ -148,7 +148,7 @@ impl Queue {
             transaction.put(COMMANDS, *command, []);
         }
         let mut orphans = self.schedule.remove_except(&commands);
-        orphans.shared_sort_by_key(|job| job.order);
+        orphans.sort_by_key(|job| job.order);
         for jobs in orphans.chunk_by(|a, b| a.order.0 == b.order.0) {
             let taken = self.dispatch(jobs[0].order.0, &jobs[0].event, before, transaction);
             for job in jobs {
@@ -165,7 +165,7 @@ impl Queue {
         &mut self,
         number: u64,
         event: &Arc<AgentEvent>,
-        except: &SortedSet<String>,
+        except: &BTreeSet<String>,
         transaction: &mut Transaction,
     ) -> bool {
         let scripts = (0..).zip(&self.scripts);

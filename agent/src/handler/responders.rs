@@ -2,10 +2,10 @@
 //!
 //! The requester would otherwise wait for its whole timeout.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use serf_core::QueryKey;
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_tokio::{Handle, NoAnswer};
 use tokio::time::Instant;
 
@@ -28,14 +28,14 @@ pub(crate) struct Responders {
 struct State {
     last_client: u64,
     /// The filters of each stream, by client and sequence number.
-    streams: SortedMap<(u64, u64), Vec<EventFilter>>,
-    offered: SortedMap<QueryKey, Offer>,
+    streams: BTreeMap<(u64, u64), Vec<EventFilter>>,
+    offered: BTreeMap<QueryKey, Offer>,
 }
 
 /// A query that clients have received.
 #[derive(Debug)]
 struct Offer {
-    clients: SortedSet<u64>,
+    clients: BTreeSet<u64>,
     /// The reason to decline with; `None` while a handler may still answer.
     why: Option<NoAnswer>,
     deadline: Option<Instant>,
@@ -66,7 +66,7 @@ impl Responders {
         let mut state = lock(&self.state);
         let streams = state.streams.iter();
         let matching = streams.filter(|(_, filters)| filters.iter().any(|it| it.passes(event)));
-        let clients: SortedSet<_> = matching.map(|((client, _), _)| *client).collect();
+        let clients: BTreeSet<_> = matching.map(|((client, _), _)| *client).collect();
         if clients.is_empty() {
             return self.decline(query.key, why);
         }

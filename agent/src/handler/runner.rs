@@ -2,11 +2,10 @@
 
 mod step;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use serf_core::sorted::{SharedSort, SortedMap, SortedSet};
 use serf_tokio::files::{Checkpoint, Store, Transaction};
 use serf_tokio::{Handle, NoAnswer, Tags};
 use tokio::sync::watch;
@@ -50,15 +49,15 @@ struct State {
     timeouts: Timeouts,
     local: Local,
     /// Jobs that are marked as started, but whose process waits for the commit.
-    starting: SortedMap<Arc<str>, Job>,
+    starting: BTreeMap<Arc<str>, Job>,
     /// The commands whose process runs.
-    running: SortedSet<Arc<str>>,
+    running: BTreeSet<Arc<str>>,
     /// A command runs while it holds its lock, because the step of a roll-out bypasses the queue.
-    turns: SortedMap<Arc<str>, Arc<tokio::sync::Mutex<()>>>,
+    turns: BTreeMap<Arc<str>, Arc<tokio::sync::Mutex<()>>>,
     /// Whether no job may start.
     paused: bool,
     /// The queries in progress to which a handler's response was too large.
-    too_large: SortedSet<u64>,
+    too_large: BTreeSet<u64>,
     /// Whether user events are left in the store for the next run.
     deferring: bool,
     deferred: usize,
@@ -80,11 +79,11 @@ impl Handlers {
                 tags,
                 ..Local::default()
             },
-            starting: SortedMap::new(),
-            running: SortedSet::new(),
-            turns: SortedMap::new(),
+            starting: BTreeMap::new(),
+            running: BTreeSet::new(),
+            turns: BTreeMap::new(),
             paused: false,
-            too_large: SortedSet::new(),
+            too_large: BTreeSet::new(),
             deferring: false,
             deferred: 0,
         };
@@ -142,7 +141,7 @@ impl Handlers {
     }
 
     /// Returns the statistics of each command, by its text without secrets.
-    pub(crate) fn stats(&self) -> SortedMap<Arc<str>, HandlerStats> {
+    pub(crate) fn stats(&self) -> BTreeMap<Arc<str>, HandlerStats> {
         let stats = self.lock().queue.stats().into_iter();
         stats
             .map(|(command, stats)| (secrets::redact(&command).into(), stats))
@@ -183,7 +182,7 @@ impl Handlers {
             .waiting()
             .filter(|job| selection.includes(job))
             .collect();
-        jobs.shared_sort_by_key(|job| job.order);
+        jobs.sort_by_key(|job| job.order);
         jobs.into_iter().map(Waiting::from).collect()
     }
 
@@ -270,7 +269,7 @@ impl Handlers {
     }
 
     /// Returns the commands that are running.
-    pub(crate) fn running(&self) -> SortedSet<Arc<str>> {
+    pub(crate) fn running(&self) -> BTreeSet<Arc<str>> {
         self.lock().running.clone()
     }
 
@@ -293,7 +292,7 @@ impl Handlers {
         };
         let _ = tokio::time::timeout(limit, idle).await;
         self.update(|state, transaction| {
-            let mut left = state.queue.schedule.remove_except(&SortedSet::new());
+            let mut left = state.queue.schedule.remove_except(&BTreeSet::new());
             for job in std::mem::take(&mut state.starting).into_values() {
                 job.save_waiting(transaction);
                 left.push(job);

@@ -1,9 +1,9 @@
 //! Decides which handler runs when. Takes the time as an argument, and does no I/O.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::sorted::{SharedSort, SortedMap, SortedSet};
 use serf_tokio::files::Transaction;
 use tokio::time::Instant;
 
@@ -43,7 +43,7 @@ impl Lane {
 /// Runs jobs one at a time and in order, except for detached lanes and queries that are about to expire.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
-    pub(super) lanes: SortedMap<Arc<str>, Lane>,
+    pub(super) lanes: BTreeMap<Arc<str>, Lane>,
 }
 
 impl Schedule {
@@ -158,12 +158,12 @@ impl Schedule {
             removed.extend(lane.backlog.remove(&is_selected));
             !lane.is_empty()
         });
-        removed.shared_sort_by_key(|job| job.order);
+        removed.sort_by_key(|job| job.order);
         removed
     }
 
     /// Removes the waiting jobs of all commands but those in `keep`.
-    pub(super) fn remove_except(&mut self, keep: &SortedSet<&str>) -> Vec<Job> {
+    pub(super) fn remove_except(&mut self, keep: &BTreeSet<&str>) -> Vec<Job> {
         let mut removed = Vec::new();
         self.lanes.retain(|command, lane| {
             if !keep.contains(&**command) {
@@ -198,7 +198,7 @@ mod tests {
             assert!(schedule.push(job, &mut Transaction::new()));
         }
         let mut now = zero;
-        let mut ends = SortedSet::new();
+        let mut ends = BTreeSet::new();
         let mut starts = Vec::new();
         loop {
             match schedule.start(WAIT, now) {

@@ -6,7 +6,6 @@ use std::borrow::Cow;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use serf_core::keyring::{Key, Keyring};
-use serf_core::sorted::SharedSort;
 use zeroize::Zeroizing;
 
 const HIDDEN: &str = "(hidden)";
@@ -76,7 +75,7 @@ impl Secrets {
         self.configured.push(secret);
         // One token may contain another.
         self.configured
-            .shared_sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+            .sort_by_key(|secret| std::cmp::Reverse(secret.len()));
     }
 
     fn iter(&self) -> impl Iterator<Item = &str> {

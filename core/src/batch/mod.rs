@@ -28,7 +28,7 @@ mod write;
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::codec::Update;
 pub(crate) use self::pace::longest_pause;
@@ -87,7 +87,7 @@ pub(crate) fn uses_batches(members: &Members, cx: &Cx) -> bool {
 }
 
 /// A node's two roles in spreading updates: it reports its own, and publishes those of its peers.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Batcher {
     /// Until then, member checksums may differ only because updates are in flight.
     unsettled_until: Instant,

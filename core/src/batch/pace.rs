@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
 use crate::context::timers::Timer;
@@ -21,7 +21,7 @@ const MAX_INTERVALS: usize = 5;
 /// packets. With more suspects, a batch therefore does not name their accusers.
 pub(super) const FULL_QUEUE: usize = 64;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Pace {
     pause: Duration,
     /// The end of the pause for an urgent update, or a full queue.

@@ -4,7 +4,7 @@
 
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::queue;
 use super::unsent::Unsent;
@@ -21,7 +21,7 @@ const MAX_ARRIVALS: usize = 256;
 /// The unit of a batch's time, in microseconds.
 const TICK_MICROS: u64 = 250_000;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Publisher {
     pub(super) unsent: Unsent,
 }

@@ -3,7 +3,9 @@
 //! A queue notes only what has changed, and has one entry per member. The content is read from the
 //! member table when the update is sent.
 
-use serf_derive::Saved;
+use alloc::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
 
 use super::codec::Update;
 use crate::member::Slot;
@@ -11,12 +13,11 @@ use crate::membership::Change;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::suspicion::tolerance::Lead;
 use crate::membership::table::record::{Record, State};
-use crate::sorted::SortedMap;
 
-pub(super) type Queue = SortedMap<Slot, Changes>;
+pub(super) type Queue = BTreeMap<Slot, Changes>;
 
 /// What other nodes may lack about a member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Changes {
     /// Its state or incarnation has changed, according to this accuser.
     pub(super) state: Option<Accuser>,

@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 use core::mem;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::codec::Update;
 use super::pace::{longest_pause, shortest_pause, urgent_pause};
@@ -28,21 +28,21 @@ use crate::time::Instant;
 /// these does, the cluster has the update.
 const MAX_ROOTS: usize = 3;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Reporter {
     pub(super) unsent: Unsent,
     in_flight: Vec<InFlight>,
 }
 
 /// Updates that are sent together.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Report {
     updates: Queue,
     /// The responsive roots that have let these updates time out.
     passed_roots: usize,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct InFlight {
     report: Report,
     root: PeerId,

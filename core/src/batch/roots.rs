@@ -9,7 +9,7 @@
 
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
@@ -25,10 +25,10 @@ const CANDIDATES: usize = 32;
 
 /// A cache of the live members with the lowest name hashes, in that order. It includes those that cannot
 /// be roots now, because a leave can be refuted and an agent upgraded.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Roots(Vec<Candidate>);
 
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Candidate {
     /// The hash of its name.
     id: u64,

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::pace::Pace;
 use super::queue::{self, Changes, Queue};
@@ -10,7 +10,7 @@ use crate::context::Cx;
 use crate::member::Slot;
 use crate::membership::Members;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Unsent {
     pub(super) queue: Queue,
     pace: Pace,

@@ -3,18 +3,17 @@
 //! A request is soon followed by its reply, and often a reply by the next request. Their acks therefore wait
 //! briefly. A receipt travels with the ack of its hop, so that the link retransmits the message if it is lost.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
 use crate::limits::MAX_COMMANDS;
-use crate::sorted::SortedMap;
 use crate::wire::message::{HopAck, Message};
 
 /// How long acks or items wait for more to fill their packet on a fast link. It is well below the least that a
@@ -31,7 +30,7 @@ const MAX_PER_PEER: usize = 1024;
 /// The encoded size of an ack or a receipt, at most.
 const ACK_SIZE: usize = 12;
 
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum PendingAck {
     Hop(HopAck),
     /// The receipt for a message in the preceding hop.
@@ -51,7 +50,7 @@ impl PendingAck {
     }
 }
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Waiting {
     acks: Vec<PendingAck>,
     /// True while the outbox holds a request to send them.
@@ -66,9 +65,9 @@ impl Waiting {
     }
 }
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Acks {
-    waiting: SortedMap<SocketAddr, Waiting>,
+    waiting: BTreeMap<SocketAddr, Waiting>,
     /// The hash and the id of recent messages that came in fragments, as many as a peer can have in flight. If an
     /// ack is lost, only some of the fragments are sent again.
     reassembled: VecDeque<(u64, u64)>,

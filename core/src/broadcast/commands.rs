@@ -1,6 +1,6 @@
 //! The commands that wait until the children of this node have acknowledged their broadcast.
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Broadcast;
 use super::item::Item;
@@ -13,7 +13,7 @@ use crate::limits::MAX_COMMANDS;
 use crate::time::Instant;
 
 /// A command that ends when the children have acknowledged its broadcast.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Awaited {
     id: CommandId,
     deadline: Instant,

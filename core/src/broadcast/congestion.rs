@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::context::delay::TIMEOUT_MARGIN;
 use crate::time::Instant;
@@ -25,7 +25,7 @@ const MAX_THINNING: u8 = 3;
 const FULL_CREDIT: u32 = 16;
 
 /// When a packet was sent, and when its ack arrived.
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Flight {
     pub(super) sent: Instant,
     pub(super) acked: Instant,
@@ -45,7 +45,7 @@ impl Flight {
     }
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct RoundTrip {
     smoothed: Duration,
     variation: Duration,
@@ -141,7 +141,7 @@ impl RoundTrip {
 }
 
 /// How many packets may be in flight.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Window {
     packets: u32,
     /// How often the window has been halved below one packet.

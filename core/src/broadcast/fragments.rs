@@ -2,14 +2,14 @@
 //!
 //! A forwarder sends on each fragment as it arrives, so a large payload is pipelined down the tree.
 
+use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::limits::BUFFERED_OVERHEAD;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::{Fragment, Payload};
 
@@ -43,17 +43,17 @@ pub(super) fn split(payload: &Payload<'_>, limit: usize) -> Vec<Vec<u8>> {
     fragments.map(|it| wrap(it).encode()).collect()
 }
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Partial {
-    pieces: SortedMap<u32, Vec<u8>>,
+    pieces: BTreeMap<u32, Vec<u8>>,
     bytes: usize,
     extended: Instant,
 }
 
 /// Payloads of which some fragments have arrived, by hash.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Reassembly {
-    partial: SortedMap<u64, Partial>,
+    partial: BTreeMap<u64, Partial>,
     bytes: usize,
 }
 

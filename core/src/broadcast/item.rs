@@ -2,7 +2,7 @@
 
 use alloc::sync::Arc;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::ring::Sector;
 use crate::action::CommandId;
@@ -13,7 +13,7 @@ use crate::wire::message::{Class, Payload, Topic};
 const FEW_MEMBERS: u32 = 64;
 
 /// A payload on its way to a peer.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Item {
     pub(crate) payload: Arc<[u8]>,
     /// An upper bound on the bytes that it takes in a packet.

@@ -1,11 +1,12 @@
 //! The bounded table of a node's links, and their timer.
 
 use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::acks::PendingAck;
 use super::congestion::Flight;
@@ -20,7 +21,6 @@ use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::limits::LIFETIME_PROBES;
 use crate::member::Name;
-use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::wire::message::{HopItem, Message, Payload, SerfMessage};
 use crate::wire::native::{append_item, read_message};
@@ -106,14 +106,14 @@ pub(crate) enum Content {
     },
 }
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Links {
-    by_peer: SortedMap<PeerId, Box<Link>>,
+    by_peer: BTreeMap<PeerId, Box<Link>>,
     /// The links that have something queued or in flight.
-    active: SortedSet<PeerId>,
+    active: BTreeSet<PeerId>,
     /// Packets without an ack. They stay after their timeout, so that a late ack still corrects
     /// the round-trip estimate.
-    unacked: SortedMap<u32, (PeerId, Instant)>,
+    unacked: BTreeMap<u32, (PeerId, Instant)>,
 }
 
 impl Links {

@@ -24,7 +24,7 @@ mod tree;
 
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::acks::Acks;
 pub(crate) use self::acks::PendingAck;
@@ -56,11 +56,11 @@ const ITEM_OVERHEAD: usize = 18;
 /// The largest unfragmented payload. It fits an MTU of 1,280, whatever the sender's packet size.
 const MAX_PIECE: usize = 1100;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Broadcast {
     links: Links,
     pub(crate) acks: Acks,
-    #[saved(skip)]
+    #[serde(skip)]
     ring: Ring,
     forwarded: Forwarded,
     reassembly: Reassembly,

@@ -1,11 +1,12 @@
 //! Routing: which peers get an item, and which part of the ring each has to cover.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::mem;
 use core::ops::Range;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::item::Item;
@@ -17,7 +18,6 @@ use crate::context::delay::TIMEOUT_MARGIN;
 use crate::context::peer::{Peer, PeerId};
 use crate::member::{HOST_BITS, Profile};
 use crate::membership::table::record::{Record, State};
-use crate::sorted::SortedMap;
 
 /// A child is bypassed if its link is this many times slower than its successor's.
 const SLOW_FACTOR: u32 = 4;
@@ -26,7 +26,7 @@ const SLOW_FACTOR: u32 = 4;
 const FORWARDED_PAYLOADS: usize = 2048;
 
 /// A peer to which this node has sent an item itself.
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Child {
     pub(super) id: PeerId,
     /// The region and subnet for which it forwards; `None` if it forwards for no member.
@@ -207,10 +207,10 @@ fn forwarding_delay(
 
 /// How far this node has forwarded recent payloads. Without it, each lost ack would duplicate a
 /// whole subtree's traffic.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Forwarded {
-    current: SortedMap<u64, u64>,
-    previous: SortedMap<u64, u64>,
+    current: BTreeMap<u64, u64>,
+    previous: BTreeMap<u64, u64>,
 }
 
 impl Forwarded {

@@ -8,7 +8,6 @@ pub(crate) mod window;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
-use serf_derive::Saved;
 
 /// A logical timestamp. It orders messages but does not measure elapsed time.
 #[derive(
@@ -61,7 +60,7 @@ pub(crate) const MAX_CLOCK_SKEW: u64 = 60_000_000;
 pub(crate) const CEILING: LamportTime = LamportTime(1 << 63);
 
 /// One of the three clocks of a node.
-#[derive(Debug, Clone, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LamportClock {
     time: LamportTime,
 }

@@ -1,6 +1,6 @@
 //! A sliding window of Lamport times.
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::LamportTime;
 
@@ -16,7 +16,7 @@ pub(crate) enum Refused {
 }
 
 /// The most recent times before a clock, above a floor that never falls.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Window {
     size: u64,
     floor: LamportTime,

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Cx;
 use crate::time::Instant;
@@ -11,7 +11,7 @@ use crate::time::Instant;
 const MAX_BACKOFF_PROBES: u8 = 5;
 
 /// A pause that grows by one probe interval with each failure in a row.
-#[derive(Debug, Clone, Copy, Default, Saved)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Backoff {
     failures: u8,
     until: Instant,

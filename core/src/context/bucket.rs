@@ -2,12 +2,12 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::time::Instant;
 
 /// A token bucket whose tokens are time. Work costs the time that it would take at the permitted rate.
-#[derive(Debug, Clone, Copy, Default, Saved)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct TokenBucket {
     /// When all work so far would have ended at that rate.
     full_at: Instant,

@@ -8,7 +8,7 @@
 
 use core::net::SocketAddr;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Cx;
 use crate::member::Profile;
@@ -19,7 +19,7 @@ use crate::wire::memberlist::Origin;
 const CHECKSUM_SINCE: u8 = 5;
 
 /// The destination of a datagram, and its capabilities.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Dest {
     pub(crate) addr: SocketAddr,
     pub(crate) wire: Wire,
@@ -38,7 +38,7 @@ pub(crate) struct Dest {
 }
 
 /// The key that encrypts a datagram. Unlike an `Option`, it takes one byte.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyChoice(u8);
 
 impl KeyChoice {

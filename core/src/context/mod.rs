@@ -21,7 +21,7 @@ use alloc::boxed::Box;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::delay::Delays;
 use self::dest::Dest;
@@ -41,7 +41,7 @@ use crate::time::Instant;
 pub(crate) const GAP_TIMEOUT_PROBES: u32 = 10;
 
 /// The phase of a node's life cycle.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Phase {
     Running,
     Leaving,
@@ -49,7 +49,7 @@ pub(crate) enum Phase {
 }
 
 /// The context of a part. The fields that every input touches come first in memory.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C)]
 pub(crate) struct Cx {
     /// The time of the current input. It never decreases.

@@ -9,7 +9,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::dest::Dest;
 use super::peer::{Peer, PeerId};
@@ -218,9 +218,9 @@ impl Output {
 
 /// A bounded queue of pending actions. They are not serialised, because only drained nodes are
 /// saved.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Outbox {
-    #[saved(skip)]
+    #[serde(skip)]
     queue: VecDeque<Output>,
     limit: usize,
     /// Raises the limit, because a single join reports every member.

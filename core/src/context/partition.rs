@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Cx;
 use super::delay::PEER_MEMORY_PROBES;
@@ -24,7 +24,7 @@ const SMALLEST_SIDE: usize = 3;
 
 const WORD_BITS: usize = u64::BITS as usize;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Partition {
     /// Until then, two sides are catching up with each other.
     healing_until: Instant,
@@ -35,7 +35,7 @@ pub(crate) struct Partition {
 }
 
 /// The returns and refutations that belong together.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Episode {
     end: Instant,
     /// A bit for each slot whose member has returned.

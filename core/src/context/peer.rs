@@ -1,6 +1,6 @@
 //! The far end of a link.
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Cx;
 use super::dest::Dest;
@@ -10,7 +10,7 @@ use crate::member::{Name, Profile};
 pub(crate) type PeerId = u64;
 
 /// The far end of a link.
-#[derive(Debug, Clone, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Peer {
     pub(crate) id: PeerId,
     pub(crate) dest: Dest,

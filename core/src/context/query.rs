@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::keyring::report::KeyOperation;
 use crate::member::Name;
@@ -15,7 +15,7 @@ use crate::wire::message::{self, Filters, QueryResponse, RawName, SerfMessage};
 use crate::wire::query::{QueryFlags, QueryKey};
 
 /// An owned query, as it is gossiped.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct QueuedQuery {
     key: QueryKey,
     source: SocketAddr,
@@ -81,7 +81,7 @@ impl QueuedQuery {
 }
 
 /// The destination of a query's response.
-#[derive(Debug, Clone, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplyTo {
     pub(crate) addr: SocketAddr,
     pub(crate) name: Option<Name>,

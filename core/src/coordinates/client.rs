@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::peers::Peers;
 use crate::coordinate::{Coordinate, MAX_ERROR, ZERO_THRESHOLD};
@@ -19,7 +19,7 @@ const WINDOW: usize = 20;
 const GRAVITY_RHO: f64 = 150.0;
 
 /// The local coordinate, and the last known ones of peers.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct CoordinateClient {
     own: Coordinate,
     /// The residuals of the last measurements, in seconds; initially zero.

@@ -10,7 +10,7 @@ mod tests;
 
 use alloc::boxed::Box;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::client::CoordinateClient;
 use crate::config::Params;
@@ -23,7 +23,7 @@ use crate::time::Instant;
 use crate::wire::{Wire, memberlist, native};
 
 /// The coordinates of this node and its peers.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct Coordinates {
     /// `None` if coordinates are disabled.

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::mem::size_of;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::coordinate::{CompactCoordinate, Coordinate};
 use crate::membership::table::index::Index;
@@ -16,17 +16,17 @@ use crate::membership::table::index::Index;
 const SAMPLES: usize = 3;
 
 /// Slots numbered without gaps, with an index by key.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Peers {
     slots: Vec<Peer>,
-    #[saved(skip)]
+    #[serde(skip)]
     index: Index,
     max: u32,
     /// The next slot to evict.
     hand: u32,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Peer {
     key: u32,
     rtts: [Rtt; SAMPLES],
@@ -36,7 +36,7 @@ struct Peer {
 const _: () = assert!(size_of::<Peer>() == 60);
 
 /// A round trip in steps of 4 ns, rounded down, so that 10 s fit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Rtt(u32);
 
 impl Rtt {

@@ -17,12 +17,13 @@ mod receive;
 mod refusal;
 mod streams;
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::outgoing::{Outgoing, Released, Stage};
@@ -37,7 +38,6 @@ use crate::limits::{MAX_COMMANDS, MAX_MESSAGE};
 use crate::member::Name;
 use crate::membership::Members;
 use crate::paths::Paths;
-use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::transport::Transport;
 use crate::transport::frame::FRAME_OVERHEAD;
@@ -52,12 +52,12 @@ const MAX_ATTEMPTS: u32 = 4;
 /// The bytes in flight to a peer, in messages of the largest size.
 const LARGEST_IN_FLIGHT: usize = 4;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Direct {
     /// Makes ids differ between runs.
     salt: u64,
     /// By id: a salted hash of the peer's name in the upper half, and the command in the lower.
-    in_flight: SortedMap<u64, Outgoing>,
+    in_flight: BTreeMap<u64, Outgoing>,
     /// The streams of finished messages, which are aborted unless they end in time.
     released: Vec<Released>,
     /// True if a message may be waiting for a stream.
@@ -68,7 +68,7 @@ pub(crate) struct Direct {
     /// True once the node's departure is due. It then accepts no request, so that its replies come to an end.
     pub(crate) is_departing: bool,
     /// Hashes of received messages: the current generation and the previous one.
-    received: [SortedSet<u64>; 2],
+    received: [BTreeSet<u64>; 2],
 }
 
 impl Direct {

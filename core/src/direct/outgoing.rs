@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::fallback_delay;
 use crate::action::{CommandId, StreamId};
@@ -16,7 +16,7 @@ use crate::transport::Transport;
 use crate::transport::streams::Role;
 use crate::wire::message::DirectKind;
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Outgoing {
     pub(super) command: CommandId,
     pub(super) to: Name,
@@ -33,7 +33,7 @@ pub(super) struct Outgoing {
     pub(super) deadline: Instant,
 }
 
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) enum Stage {
     /// It waits for its first stream.
     Unsent,
@@ -48,7 +48,7 @@ pub(super) enum Stage {
 }
 
 /// The stream of a message that no longer needs it.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Released {
     pub(super) stream: StreamId,
     pub(super) message: u64,

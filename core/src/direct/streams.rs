@@ -1,5 +1,6 @@
 //! Opens and closes the streams that carry messages.
 
+use alloc::collections::BTreeMap;
 use core::mem;
 
 use super::outgoing::Stage;
@@ -9,7 +10,6 @@ use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::member::Name;
 use crate::paths::Paths;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::transport::Transport;
 use crate::transport::streams::Role;
@@ -33,7 +33,7 @@ impl Direct {
         if !mem::take(&mut self.needs_stream) {
             return;
         }
-        let mut open = SortedMap::<u64, usize>::new();
+        let mut open = BTreeMap::<u64, usize>::new();
         let streamed = self
             .in_flight
             .iter()

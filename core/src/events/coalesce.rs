@@ -4,6 +4,7 @@
 //! ends. The latest event for each member or name is then emitted. A zero period disables
 //! buffering.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,7 +13,6 @@ use super::ranking::Ranking;
 use crate::clock::MAX_CLOCK_SKEW;
 use crate::event::{MemberEvent, MemberEventKind};
 use crate::member::Name;
-use crate::sorted::{SharedSort as _, SortedMap};
 use crate::time::Instant;
 use crate::user_event::UserEvent;
 
@@ -90,10 +90,10 @@ pub struct MemberBurst {
 #[derive(Debug, Clone)]
 pub struct MemberCoalescer {
     burst: Burst,
-    waiting: SortedMap<Name, MemberEvent>,
+    waiting: BTreeMap<Name, MemberEvent>,
     /// The last event emitted about each member. Reaped members are removed, so the member table
     /// bounds its size.
-    handed_out: SortedMap<Name, MemberEventKind>,
+    handed_out: BTreeMap<Name, MemberEventKind>,
 }
 
 impl MemberCoalescer {
@@ -102,8 +102,8 @@ impl MemberCoalescer {
     pub const fn new(periods: Periods) -> Self {
         Self {
             burst: Burst::new(periods),
-            waiting: SortedMap::new(),
-            handed_out: SortedMap::new(),
+            waiting: BTreeMap::new(),
+            handed_out: BTreeMap::new(),
         }
     }
 
@@ -141,7 +141,7 @@ impl MemberCoalescer {
     /// Returns all buffered events immediately, for use at shutdown.
     pub fn drain(&mut self) -> Vec<MemberBurst> {
         self.burst.times = None;
-        let mut kinds: SortedMap<MemberEventKind, Vec<MemberEvent>> = SortedMap::new();
+        let mut kinds: BTreeMap<MemberEventKind, Vec<MemberEvent>> = BTreeMap::new();
         for (name, event) in core::mem::take(&mut self.waiting) {
             if self.mark_emitted(&name, event.kind) {
                 kinds.entry(event.kind).or_default().push(event);
@@ -172,10 +172,10 @@ impl MemberCoalescer {
 pub struct UserCoalescer {
     burst: Burst,
     /// The newest events of each name.
-    waiting: SortedMap<Arc<str>, Vec<UserEvent>>,
+    waiting: BTreeMap<Arc<str>, Vec<UserEvent>>,
     count: usize,
     /// Outlasts the wait, so that a late older event is never emitted.
-    rankings: SortedMap<Arc<str>, Ranking>,
+    rankings: BTreeMap<Arc<str>, Ranking>,
     /// Later send times are from a clock that has been corrected since.
     horizon: u64,
 }
@@ -186,9 +186,9 @@ impl UserCoalescer {
     pub const fn new(periods: Periods) -> Self {
         Self {
             burst: Burst::new(periods),
-            waiting: SortedMap::new(),
+            waiting: BTreeMap::new(),
             count: 0,
-            rankings: SortedMap::new(),
+            rankings: BTreeMap::new(),
             horizon: u64::MAX,
         }
     }
@@ -277,7 +277,7 @@ impl UserCoalescer {
         self.count = 0;
         let waiting = core::mem::take(&mut self.waiting).into_values();
         let sorted = waiting.flat_map(|mut events| {
-            events.shared_sort();
+            events.sort();
             events
         });
         sorted.map(|event| self.emit(event)).collect()

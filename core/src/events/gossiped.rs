@@ -3,10 +3,11 @@
 //! Such an event is either from a legacy member, or a legacy member's copy of a tree event. The two
 //! look the same.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::buffer::{self, EventBuffer};
 use super::time_set::{MAX_REMEMBERED, TimeSet};
@@ -14,7 +15,6 @@ use crate::clock::LamportTime;
 use crate::limits::MAX_USER_EVENT;
 use crate::reconcile::{Delta, Entry, Request};
 use crate::snapshot::GossipCursor;
-use crate::sorted::{SortedMap, SortedSet};
 use crate::user_event::UserEvent;
 
 /// Events kept for repair. All nodes keep the same number, so that their checksums agree.
@@ -22,18 +22,18 @@ const MAX_RECENT: usize = 512;
 
 type Key = (LamportTime, u64);
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct GossipedEvents {
     checksum: u64,
-    recent: SortedMap<Key, UserEvent>,
+    recent: BTreeMap<Key, UserEvent>,
     /// Deliveries that are remembered in case the tree brings the same event.
-    unclaimed: SortedSet<Key>,
+    unclaimed: BTreeSet<Key>,
     /// Earlier events predate this node's membership.
     pub(crate) start: LamportTime,
     /// The times that have been reported as missed.
     pub(crate) reported: TimeSet,
     /// Hashes of the events that an earlier run accounted for, until repair brings them again.
-    restored: SortedSet<u32>,
+    restored: BTreeSet<u32>,
     /// Times that have left the event buffer without an event, and that the log has not explained yet.
     pub(crate) unseen: TimeSet,
     /// Times that the log accounts for although the event buffer has nothing for them.

@@ -16,7 +16,7 @@ mod time_set;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::buffer::EventBuffer;
@@ -63,7 +63,7 @@ impl Past {
 }
 
 /// The user events that a node has received.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Events {
     pub(crate) clock: LamportClock,
     pub(crate) send_clock: SendClock,

@@ -3,13 +3,13 @@
 //! Lamport times cannot order the events of two sides of a partition, and wall clocks can be wrong.
 //! An event therefore keeps its send time only where that agrees with the receiver's clock.
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::clock::MAX_CLOCK_SKEW;
 use crate::context::Cx;
 
 /// The latest send time that this node has seen, in microseconds since 1970.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct SendClock(u64);
 
 impl SendClock {

@@ -1,19 +1,19 @@
 //! A bounded set of Lamport times, stored as ranges.
 
+use alloc::collections::BTreeMap;
 use core::ops::Range;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::clock::LamportTime;
-use crate::sorted::SortedMap;
 
 /// The entries of each record of gossiped events, be they deliveries or ranges of times. Above this, it forgets the earliest.
 pub(super) const MAX_REMEMBERED: usize = 16_384;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct TimeSet {
     /// The exclusive end of each range, by its start. Ranges are disjoint and not empty.
-    ranges: SortedMap<LamportTime, LamportTime>,
+    ranges: BTreeMap<LamportTime, LamportTime>,
 }
 
 impl TimeSet {

@@ -1,6 +1,6 @@
 //! Commands that wait until their message has been gossiped.
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::{Gossip, retransmit_limit};
 use crate::action::{CommandId, Outcome};
@@ -12,7 +12,7 @@ use crate::member::{Name, Slot};
 use crate::membership::Members;
 use crate::time::Instant;
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Awaited {
     id: CommandId,
     subject: Subject,
@@ -20,7 +20,7 @@ pub(super) struct Awaited {
 }
 
 /// The message that a command waits for.
-#[derive(Debug, Clone, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Subject {
     /// The update about a member.
     Update(Slot),

@@ -19,7 +19,7 @@ mod queues;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::awaited::Awaited;
 pub(crate) use self::awaited::{Sent, Subject};
@@ -46,7 +46,7 @@ use crate::time::{Instant, nanos};
 const UNLIMITED: usize = u32::MAX as usize;
 
 /// A queued update about a member.
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Update {
     subject: Slot,
     by: Accuser,
@@ -61,7 +61,7 @@ impl Broadcast for Update {
 }
 
 /// The gossip queues and their schedule.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct Gossip {
     /// `false` only if all queues are empty.

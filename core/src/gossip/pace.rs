@@ -9,7 +9,7 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
 use crate::context::bucket::TokenBucket;
@@ -19,7 +19,7 @@ use crate::time::{Instant, nanos};
 const FIRST_PAUSE: Duration = Duration::from_millis(4);
 
 /// The backoff and the token bucket of gossip rounds.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Pace {
     /// The offset of periodic rounds, which keeps nodes from synchronising.
     phase: Instant,

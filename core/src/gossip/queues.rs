@@ -1,6 +1,6 @@
 //! The gossip queues of intents, queries and user events.
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Gossip;
 use super::broadcasts::{Broadcast, Broadcasts, MAX_QUEUED};
@@ -13,7 +13,7 @@ use crate::time::Instant;
 use crate::user_event::UserEvent;
 use crate::wire::message::{JoinIntent, LeaveIntent, RawName, SerfMessage};
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Queues {
     pub(super) intents: Broadcasts<QueuedIntent>,
     pub(super) queries: Broadcasts<QueuedQuery>,

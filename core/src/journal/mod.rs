@@ -44,8 +44,6 @@ mod checkpoint;
 mod entry;
 mod hash;
 mod read;
-#[cfg(test)]
-mod saved_tests;
 mod tape;
 #[cfg(test)]
 mod tests;

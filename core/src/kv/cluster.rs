@@ -1,11 +1,11 @@
 //! Writing, merging and repairing the cluster's keys.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::data::{self, ClusterChange, ClusterState, StateScope, StateWrites};
 use super::{States, state_limit};
@@ -16,19 +16,18 @@ use crate::event::Event;
 use crate::member::Name;
 use crate::membership::Members;
 use crate::reconcile::{Delta, Entry, Request};
-use crate::sorted::SortedSet;
 use crate::time::Instant;
 use crate::wire::message::RawName;
 use crate::wire::native::{Items, append_item};
 
 const SKEW_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct ClusterKeys {
     pub(super) state: Arc<ClusterState>,
     /// The latest deletions by version, and by time. A tombstone stays while it is in either set: a
     /// wrong clock misplaces it only in the second, and a partition only in the first.
-    tombstones: [SortedSet<(u64, Arc<str>)>; 2],
+    tombstones: [BTreeSet<(u64, Arc<str>)>; 2],
     /// The time of each ban since 1970. The member's later writes are void.
     bans: BTreeMap<Name, Duration>,
     next_skew_report: Instant,

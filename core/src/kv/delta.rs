@@ -3,10 +3,11 @@
 //! As a data set for repair, the state has one entry per live member, with that member's generation
 //! and latest version.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::data::{Merged, NodeState, is_plausible};
 use super::{States, run_number};
@@ -16,7 +17,6 @@ use crate::limits::BUFFERED_OVERHEAD;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::reconcile::{Delta, Entry, Request};
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::StateDelta;
 use crate::wire::native::append_item;
@@ -37,13 +37,13 @@ pub(crate) struct StateUpdate {
 }
 
 /// Changes that arrived before their predecessors, by member, generation and preceding version.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Held {
-    changes: SortedMap<(Slot, u64, LamportTime), HeldChange>,
+    changes: BTreeMap<(Slot, u64, LamportTime), HeldChange>,
     bytes: usize,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct HeldChange {
     upto: LamportTime,
     encoded: Vec<u8>,

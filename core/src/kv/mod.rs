@@ -13,10 +13,11 @@ mod delta;
 mod sync;
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::cluster::ClusterKeys;
@@ -30,18 +31,17 @@ use crate::context::timers::Timer;
 use crate::event::Event;
 use crate::member::{Name, Slot};
 use crate::membership::Members;
-use crate::sorted::SortedMap;
 
 /// The key-value state of all members.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct States {
     /// Allocated on first use.
     store: Option<Box<Store>>,
 }
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Store {
-    states: SortedMap<Slot, Arc<NodeState>>,
+    states: BTreeMap<Slot, Arc<NodeState>>,
     /// The source of all versions.
     clock: LamportClock,
     /// The total size of `states`.

@@ -9,7 +9,7 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::action::{CommandId, Outcome};
 use crate::batch::longest_pause;
@@ -26,7 +26,7 @@ use crate::membership::order::Order;
 use crate::time::Instant;
 
 /// The leave in progress.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Leave {
     pub(crate) id: CommandId,
     /// The earliest time for the departure.
@@ -44,7 +44,7 @@ pub(crate) struct Leave {
 }
 
 /// The pings that carry the departure.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Farewell {
     seq: u32,
     /// The members that have not had a ping in this pass.

@@ -8,7 +8,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
 use crate::clock::LamportTime;
@@ -18,7 +18,6 @@ use crate::context::timers::Timer;
 use crate::limits::user_event_fits;
 use crate::member::Profile;
 use crate::membership::{Members, scaling};
-use crate::sorted::SharedSort as _;
 use crate::time::Instant;
 use crate::transport::streams::{Purpose, Streams};
 use crate::wire::message::{Message, SerfMessage, StateChange, StateDelta};
@@ -32,7 +31,7 @@ const MAX_FOLLOWERS: usize = 8;
 const MAX_WITH_BACKUP: usize = 3;
 
 /// With `BATCHES`, it serves membership updates to the members that lack batches.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Gateway<const BATCHES: bool = false> {
     followers: Vec<Arc<Profile>>,
     /// The epoch of the member table from which they were taken.
@@ -124,7 +123,7 @@ fn look_up(is_gateway: fn(&Profile) -> bool, members: &Members, cx: &Cx) -> Vec<
         next.select_nth_unstable_by_key(MAX_FOLLOWERS, |(distance, _)| *distance);
         next.truncate(MAX_FOLLOWERS);
     }
-    next.shared_sort_by_key(|(distance, _)| *distance);
+    next.sort_by_key(|(distance, _)| *distance);
     let own_count = next.iter().take_while(|(_, it)| !is_gateway(it)).count();
     let mut next = next.into_iter().map(|(_, profile)| Arc::clone(profile));
     let mut followers: Vec<_> = next.by_ref().take(own_count).collect();

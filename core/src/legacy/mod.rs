@@ -15,7 +15,7 @@ pub(crate) mod push_pull;
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 pub(crate) use self::gateway::Gateway;
 pub(crate) use self::kv::{answer_versions, write_versions};
@@ -30,7 +30,7 @@ use crate::wire::message::{Digest, EventOffer, RawName};
 /// Probe intervals between two exchanges for a digest that differs, be it of the members or of the key-value state.
 const DIGEST_PROBES: u32 = 4;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Legacy {
     /// The digest that precedes the ping in the packet being read.
     pub(crate) digest: Option<Digest>,

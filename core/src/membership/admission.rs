@@ -6,12 +6,13 @@
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::lookup::sync_entries;
 use super::table::pool;
@@ -21,7 +22,6 @@ use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::event::{Event, Exclusion};
 use crate::member::Name;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::transport::refusal::NOT_ADMITTED;
 use crate::wire::Wire;
@@ -31,21 +31,21 @@ use crate::wire::message::{Accusation, Alive, RawName, Sync, SyncEntry, SyncStat
 const REFUSED_FOR: Duration = Duration::from_secs(60);
 
 /// The waiting and the refused newcomers.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Admission {
-    waiting: SortedMap<Name, Waiting>,
-    refused: SortedMap<Name, Refused>,
+    waiting: BTreeMap<Name, Waiting>,
+    refused: BTreeMap<Name, Refused>,
 }
 
 /// A newcomer that awaits the application's decision.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Waiting {
     pub(crate) record: Record,
     /// Where its announcement has come from.
     pub(crate) source: Source,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Refused {
     /// The record that the member table would hold.
     record: Record,

@@ -4,23 +4,23 @@
 //! probes go unanswered, report healthy members as failed. Most messages do not name their sender,
 //! so its address is tracked too.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::table::record::State;
 use super::{Members, same_endpoint};
 use crate::context::Cx;
 use crate::event::{Cause, MemberEventKind};
 use crate::member::{Name, Slot};
-use crate::sorted::SortedMap;
 use crate::wire::message::{RawName, StreamMessage, SyncState};
 use crate::wire::{Wire, memberlist, native};
 
 /// The banned names, each with its last known address.
-#[derive(Debug, Clone, Default, Saved)]
-pub(crate) struct Bans(SortedMap<Name, Option<SocketAddr>>);
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Bans(BTreeMap<Name, Option<SocketAddr>>);
 
 impl Bans {
     pub(crate) fn contains(&self, name: RawName<'_>) -> bool {

@@ -1,17 +1,17 @@
 //! Members that cannot be added, because of an incompatible version or an invalid name. They are
 //! skipped, so that they do not keep the other members apart.
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::{MAX_SIDE_LIST, Members, same_endpoint};
 use crate::context::Cx;
 use crate::event::{Event, Exclusion};
 use crate::member::name_hash;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::Alive;
 
@@ -19,8 +19,8 @@ use crate::wire::message::Alive;
 const REPORT_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The time of the last report about each excluded member, by the hash of its name. An invalid name can be of any length.
-#[derive(Debug, Clone, Default, Saved)]
-pub(super) struct Excluded(SortedMap<u64, Instant>);
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Excluded(BTreeMap<u64, Instant>);
 
 impl Excluded {
     /// Returns `true` if a report about this member is due.

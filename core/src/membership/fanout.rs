@@ -3,14 +3,14 @@
 //! One of the first few usually does. Each further round has four times as many, so that dead peers do not delay
 //! live ones.
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 /// The peers of the first round, and of any round.
 const FIRST_PEERS: usize = 8;
 const MAX_PEERS: usize = 256;
 
 /// The size of the current round.
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Fanout(usize);
 
 impl Fanout {

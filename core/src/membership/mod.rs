@@ -49,7 +49,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::admission::Admission;
 pub(crate) use self::apply::{Novelty, same_endpoint};
@@ -82,7 +82,7 @@ use crate::wire::message::{Alive, RawName};
 const MAX_SIDE_LIST: usize = 4096;
 
 /// The member table and the state that guards its transitions.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct Members {
     table: Table,
@@ -125,7 +125,7 @@ enum Transition {
 }
 
 /// Where an update comes from, which decides how a large cluster passes it on. Later variants ask for more.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Source {
     /// The cluster has it already: it came in a broadcast, or this node is catching up.
     Cluster,

@@ -5,7 +5,7 @@
 //! update or copy. A new member falls at a random position of the current round, as the paper
 //! requires.
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 /// Rounds of the Feistel network, enough to mix the smallest domain evenly.
 const ROUNDS: u32 = 10;
@@ -14,7 +14,7 @@ const ROUNDS: u32 = 10;
 const MIN_BITS: u32 = 4;
 
 /// Visits every number of a range once, in pseudo-random order.
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Order {
     key: u64,
     cursor: u64,

@@ -2,38 +2,38 @@
 //!
 //! Gossip is unordered, so an intent can arrive before its member's announcement.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::intent::Intent;
 use crate::member::Name;
-use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::wire::message::RawName;
 
 /// How long an intent waits for its member.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Waiting {
     intent: Intent,
     received: Instant,
 }
 
 /// The latest intent of each unknown member. At capacity, the oldest is evicted.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Intents {
-    by_name: SortedMap<Name, Waiting>,
-    by_age: SortedSet<(Instant, Name)>,
+    by_name: BTreeMap<Name, Waiting>,
+    by_age: BTreeSet<(Instant, Name)>,
     capacity: usize,
 }
 
 impl Intents {
     pub(crate) const fn new(capacity: usize) -> Self {
         Self {
-            by_name: SortedMap::new(),
-            by_age: SortedSet::new(),
+            by_name: BTreeMap::new(),
+            by_age: BTreeSet::new(),
             capacity,
         }
     }
@@ -180,7 +180,7 @@ mod tests {
                 }
                 intents.expire(time(now));
                 prop_assert!(intents.len() <= 3);
-                let by_name: SortedSet<_> =
+                let by_name: BTreeSet<_> =
                     intents.by_name.iter().map(|(n, i)| (i.received, n.clone())).collect();
                 prop_assert_eq!(&by_name, &intents.by_age);
             }

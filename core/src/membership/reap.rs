@@ -1,5 +1,6 @@
 //! Removes departed members: after a timeout, to free capacity, or on an operator's command.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::time::Duration;
@@ -9,7 +10,6 @@ use super::{MAX_SIDE_LIST, Members};
 use crate::context::Cx;
 use crate::context::timers::Timer;
 use crate::member::{Name, Profile, Slot, Status};
-use crate::sorted::SortedSet;
 use crate::tags;
 
 /// A full table evicts one in this many members, the longest departed first.
@@ -66,7 +66,7 @@ impl Members {
             self.suspicions.remove(slot);
             self.flapping.forget(slot);
         }
-        let forgotten: SortedSet<Slot> = slots.iter().copied().collect();
+        let forgotten: BTreeSet<Slot> = slots.iter().copied().collect();
         self.rounds.drop_if(|slot| forgotten.contains(&slot));
         let table = &self.table;
         let unknown_names = &mut self.unknown_names;

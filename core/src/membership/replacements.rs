@@ -3,12 +3,12 @@
 //! Hosts are often replaced without leaving. If they all counted as missing, a healthy cluster would become a minority
 //! of its own past.
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Members;
 use super::table::record::State;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Replacements {
     /// The failed members that have been replaced.
     replaced: usize,

@@ -1,6 +1,7 @@
 //! Members from the snapshot of an earlier run. Only their names and addresses are known, and they count
 //! as failed until a peer announces them.
 
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -10,7 +11,6 @@ use super::{Members, Transition};
 use crate::context::Cx;
 use crate::member::{Name, Profile, Slot, Versions};
 use crate::snapshot::State as Snapshot;
-use crate::sorted::SortedSet;
 use crate::wire::message::{Alive, RawName, SyncEntry};
 
 /// The metadata of a member without tags. Empty metadata would mean an empty `role` tag.
@@ -83,7 +83,7 @@ impl Members {
         if known <= self.table.len() / 2 {
             return Vec::new();
         }
-        let listed: SortedSet<Slot> = names.filter_map(|it| self.table.find(it)).collect();
+        let listed: BTreeSet<Slot> = names.filter_map(|it| self.table.find(it)).collect();
         self.table
             .iter()
             .filter(|(_, record)| record.incarnation == 0 && record.state() == State::Dead)

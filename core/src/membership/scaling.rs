@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::config::Config;
 use crate::time::nanos;
@@ -17,7 +17,7 @@ pub(crate) fn retransmit_limit(mult: u32, members: usize) -> u32 {
 }
 
 /// The factor of suspicion timeouts: log10 of the cluster size, at least one, in thousandths.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Scale(u16);
 
 impl Scale {

@@ -1,12 +1,12 @@
 //! Names the members and the sites that [lag](crate::context::delay), for applications.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::Members;
 use crate::context::Cx;
 use crate::member::{Profile, region_at};
 use crate::reachability::{SlowPeer, SlowSite};
-use crate::sorted::SortedMap;
 use crate::tags;
 
 impl Members {
@@ -25,7 +25,7 @@ impl Members {
 
     /// Returns the sites whose acks are all late, sorted by region.
     pub(crate) fn slow_sites(&self, cx: &Cx) -> Vec<SlowSite> {
-        let mut slow = SortedMap::new();
+        let mut slow = BTreeMap::new();
         for member in self.live_if(cx.has_full_link()) {
             let region = region_at(member.position);
             if let Some(round_trip) = cx.late_round_trip_of_site(region) {

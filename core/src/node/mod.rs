@@ -33,7 +33,7 @@ mod view;
 use alloc::sync::Arc;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::batch::Batcher;
@@ -79,10 +79,10 @@ use crate::wire::seal::PACKET_OVERHEAD;
 ///
 /// Fields are laid out so that frequently used state shares cache lines, because cache misses
 /// dominate in simulations of thousands of nodes.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub struct Node {
-    #[saved(skip)]
+    #[serde(skip)]
     tape: Tape,
     states: States,
     paths: Paths,

@@ -4,9 +4,8 @@
 //! address. In a large cluster most datagrams go to such peers. A search for each would delay them, and overload a
 //! rare relay with challenges.
 
+use alloc::collections::BTreeMap;
 use core::net::{IpAddr, SocketAddr};
-
-use crate::sorted::SortedMap;
 
 /// How much two addresses differ. The longer their common prefix, the less.
 pub(super) type Distance = (u128, u16);
@@ -21,7 +20,7 @@ pub(super) fn distance(one: SocketAddr, other: SocketAddr) -> Distance {
 
 /// Returns the entries on both sides of an address. The first may be that of the address itself.
 pub(super) fn adjacent<T>(
-    known: &SortedMap<SocketAddr, T>,
+    known: &BTreeMap<SocketAddr, T>,
     addr: SocketAddr,
 ) -> impl Iterator<Item = (SocketAddr, &T)> {
     let above = known.range(addr..).next();
@@ -34,8 +33,8 @@ pub(super) fn adjacent<T>(
 pub(super) fn nearest_detour<'a, T, U>(
     addr: SocketAddr,
     own: SocketAddr,
-    detours: &'a SortedMap<SocketAddr, T>,
-    direct: &SortedMap<SocketAddr, U>,
+    detours: &'a BTreeMap<SocketAddr, T>,
+    direct: &BTreeMap<SocketAddr, U>,
 ) -> Option<(SocketAddr, &'a T)> {
     let detour = adjacent(detours, addr).min_by_key(|(other, _)| distance(addr, *other))?;
     let to_direct = adjacent(direct, addr).map(|(other, _)| distance(addr, other));
@@ -53,8 +52,8 @@ mod tests {
 
     #[test]
     fn a_peer_is_judged_by_its_subnet_and_not_by_the_next_address() {
-        let detours = SortedMap::from_iter([(host(2, 1), "relay")]);
-        let direct = SortedMap::from_iter([(host(3, 200), ())]);
+        let detours = BTreeMap::from_iter([(host(2, 1), "relay")]);
+        let direct = BTreeMap::from_iter([(host(3, 200), ())]);
         let guess = |addr| nearest_detour(addr, host(1, 1), &detours, &direct);
         assert_eq!(guess(host(2, 250)), Some((host(2, 1), &"relay")));
         assert_eq!(guess(host(1, 255)), None);

@@ -17,11 +17,12 @@ mod routes;
 mod search;
 mod send;
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 pub(crate) use self::receive::Received;
 use self::routes::Routes;
@@ -33,7 +34,6 @@ use crate::member::release::{self, Release};
 use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::reachability::Detour;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::Endpoint;
 
@@ -48,7 +48,7 @@ const MAX_NESTING: u8 = 3;
 const SHORTEST_ROUND: Duration = Duration::from_millis(25);
 
 /// A way to a peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Route {
     Direct,
     /// Through this member. Either leg may be a stream, or have a relay of its own.
@@ -75,13 +75,13 @@ impl Arrival {
     }
 }
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Paths {
     routes: Routes,
     /// How the datagram that is being read has arrived.
-    #[saved(skip)]
+    #[serde(skip)]
     pub(crate) arrival: Arrival,
-    searches: SortedMap<SocketAddr, Search>,
+    searches: BTreeMap<SocketAddr, Search>,
     /// Holds searches back after some have found nothing, as they do behind a clean split.
     backoff: Backoff,
     last_fruitless_search: Option<Instant>,

@@ -1,9 +1,10 @@
 //! The peers that have a detour, and the schedule on which their direct paths are tried again.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::{Route, guess};
 use crate::context::Cx;
@@ -11,7 +12,6 @@ use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::reachability::{Detour, PeerPath};
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// Detours at once. One that is evicted is found again when it is needed.
@@ -26,18 +26,18 @@ const QUICK_TESTS: u8 = 3;
 /// Probe intervals between the later tests of one direct path, at least.
 const TEST_PROBES: u32 = 3;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Routes {
-    detours: SortedMap<SocketAddr, Entry>,
+    detours: BTreeMap<SocketAddr, Entry>,
     /// The peers whose direct path was in doubt, and when it answered. They are kept only while there are detours.
-    direct: SortedMap<SocketAddr, Instant>,
+    direct: BTreeMap<SocketAddr, Instant>,
     /// The peers that get datagrams directly but answer on a detour, and when they last confirmed that.
-    one_way: SortedMap<SocketAddr, Instant>,
+    one_way: BTreeMap<SocketAddr, Instant>,
     has_lasting: bool,
     next_turn: Instant,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Entry {
     peer: Slot,
     route: Route,

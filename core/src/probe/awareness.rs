@@ -2,14 +2,14 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Detector;
 use crate::context::Cx;
 use crate::event::Event;
 
 /// The local health multiplier. Zero is healthy, and each failure that may be local raises it.
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Awareness {
     score: u8,
     /// The exclusive upper bound.

@@ -11,7 +11,7 @@
 use alloc::vec::Vec;
 use core::mem;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
 use crate::context::timers::Timer;
@@ -44,7 +44,7 @@ const PATIENCE_BOUNDS: (u32, u32) = (12, 60);
 const LIFETIME_PROBES: u32 = 60;
 
 /// A census in progress. It takes a step once per probe timeout.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Census {
     began: Instant,
     /// The probe intervals before the first suspicion.
@@ -63,14 +63,14 @@ pub(super) struct Census {
     streak: u32,
 }
 
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Ping {
     seq: u32,
     slot: Slot,
     purpose: Purpose,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Purpose {
     /// The first ping of a member.
     Count,

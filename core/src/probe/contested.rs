@@ -1,23 +1,23 @@
 //! Selects members to probe out of turn, because another address claims their names.
 
+use alloc::collections::BTreeSet;
 use core::mem;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::Record;
 use crate::rng::Rng;
-use crate::sorted::SortedSet;
 
 /// The number of peers that probe a contested member per probe interval. It is enough to detect a
 /// move within seconds, and few enough for a live member to answer.
 const CONTESTED_PROBERS: u64 = 64;
 
 /// The contested members that wait for a probe.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Contested {
-    slots: SortedSet<Slot>,
+    slots: BTreeSet<Slot>,
     /// Whether the previous probe went to a contested member.
     had_turn: bool,
     /// Whether the previous probe found the holder of a claimed name silent.

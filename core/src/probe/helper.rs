@@ -3,7 +3,7 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Detector;
 use crate::context::Cx;
@@ -19,7 +19,7 @@ use crate::wire::Wire;
 use crate::wire::message::IndirectPing;
 
 /// An indirect probe in flight for a peer.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct HelperProbe {
     requester: Dest,
     /// The requester's sequence number.

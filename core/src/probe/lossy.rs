@@ -1,13 +1,12 @@
 //! Identifying members that lose packets, from the suspicions that they cause.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::config::Config;
 use crate::event::{Event, MemberEventKind};
 use crate::member::Name;
-use crate::sorted::{SortedMap, SortedSet};
 use crate::time::{Instant, nanos};
 
 /// The length of a period, in probe intervals.
@@ -111,11 +110,11 @@ impl LossTracker {
                 .iter()
                 .filter(|miss| now.since(miss.at) <= self.window())
         };
-        let mut involved = SortedMap::<&Name, usize>::new();
+        let mut involved = BTreeMap::<&Name, usize>::new();
         for name in recent().flat_map(|miss| [&miss.prober, &miss.target]) {
             *involved.entry(name).or_default() += 1;
         }
-        let mut charged = SortedMap::<&Name, Vec<&Miss>>::new();
+        let mut charged = BTreeMap::<&Name, Vec<&Miss>>::new();
         for miss in recent().filter(|miss| involved[&miss.target] > involved[&miss.prober]) {
             charged.entry(&miss.target).or_default().push(miss);
         }
@@ -128,11 +127,11 @@ impl LossTracker {
     /// Judges one member by the misses charged to it.
     fn judge(&self, misses: &[&Miss]) -> Option<LossyMember> {
         let period = nanos(self.period).max(1);
-        let periods: SortedSet<_> = misses
+        let periods: BTreeSet<_> = misses
             .iter()
             .map(|miss| miss.at.as_nanos() / period)
             .collect();
-        let probers: SortedSet<_> = misses.iter().map(|miss| &miss.prober).collect();
+        let probers: BTreeSet<_> = misses.iter().map(|miss| &miss.prober).collect();
         let last = misses.last()?;
         (periods.len() >= MIN_PERIODS && probers.len() > 1).then(|| LossyMember {
             name: last.target.clone(),

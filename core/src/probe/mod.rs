@@ -29,12 +29,12 @@ pub(crate) mod round_trips;
 mod tests;
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::awareness::Awareness;
 use self::census::Census;
@@ -56,14 +56,13 @@ use crate::membership::order::Order;
 use crate::membership::table::record::State;
 use crate::paths::Arrival;
 use crate::rng::{Purpose, Rng};
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// The helpers that must be refused too. A further one may be sick, and is not waited for.
 const MIN_REFUSALS: usize = 2;
 
 /// The failure detector.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct Detector {
     /// The probe in flight.
@@ -78,14 +77,14 @@ pub(crate) struct Detector {
     /// At most one for each of the last three probes.
     overdue: Vec<Overdue>,
     /// Indirect probes for peers, by local sequence number.
-    helping: SortedMap<u32, HelperProbe>,
+    helping: BTreeMap<u32, HelperProbe>,
     /// The deadlines of nacks, in order. Some may be obsolete.
     nacks: VecDeque<(Instant, u32)>,
     rng: Rng,
     replies: Replies,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Probe {
     seq: u32,
     slot: Slot,
@@ -143,7 +142,7 @@ impl Detector {
             census: None,
             next_census: Instant::ZERO,
             overdue: Vec::new(),
-            helping: SortedMap::new(),
+            helping: BTreeMap::new(),
             nacks: VecDeque::new(),
             rng: Rng::new(seed, Purpose::Probe),
             replies: Replies::default(),

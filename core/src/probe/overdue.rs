@@ -7,7 +7,7 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Detector;
 use crate::context::Cx;
@@ -29,7 +29,7 @@ const PINGS: u32 = 4;
 /// because that queue loses the packets of healthy members too, and their suspicions would keep it full.
 const ACKS: u32 = 2;
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Overdue {
     slot: Slot,
     /// Its incarnation at the failed probe. A later one shows that it has run since.

@@ -7,7 +7,7 @@
 
 use core::net::SocketAddr;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Detector;
 use crate::context::Cx;
@@ -22,7 +22,7 @@ use crate::wire::message::Accusation;
 const REPLIES_PER_GOSSIP_NODE: u8 = 4;
 
 /// The rate limit of replies, whose destination can be forged.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Replies {
     interval_start: Instant,
     sent: u8,

@@ -2,7 +2,7 @@
 
 use core::net::SocketAddr;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::PushPull;
 use crate::clock::LamportTime;
@@ -40,7 +40,7 @@ pub(super) struct Contact<'a> {
 }
 
 /// The signs that a cluster knew this node before its first push/pull ended.
-#[derive(Debug, Clone, Copy, Default, Saved)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct History {
     has_accepted_announcement: bool,
     has_refuted: bool,

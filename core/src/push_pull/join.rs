@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::MAX_ROUTINE_DIALS;
 use crate::action::{CommandId, Outcome, StreamFailure};
@@ -23,7 +23,7 @@ use crate::wire::Wire;
 pub(crate) const MAX_SEEDS: usize = 1024;
 
 /// What a join was asked to do.
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct JoinMode {
     /// Deliver the cluster's earlier user events, too.
     pub(crate) replay: bool,
@@ -33,7 +33,7 @@ pub(crate) struct JoinMode {
     pub(crate) is_first: bool,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Join {
     pub(crate) id: CommandId,
     pub(crate) mode: JoinMode,
@@ -67,7 +67,7 @@ impl Join {
     }
 }
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Joins(Vec<Join>);
 
 impl Joins {

@@ -25,7 +25,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::arrival::History;
 use self::join::{Join, Joins, MAX_SEEDS};
@@ -38,7 +38,6 @@ use crate::membership::order::Order;
 use crate::membership::table::record::{Record, State};
 use crate::membership::{Members, same_endpoint, scaling};
 use crate::rng::{Purpose, Rng};
-use crate::sorted::SharedSort as _;
 use crate::time::{Instant, nanos};
 use crate::wire::Wire;
 use crate::wire::message::RawName;
@@ -47,7 +46,7 @@ use crate::wire::message::RawName;
 const MAX_ROUTINE_DIALS: usize = 64;
 
 /// The joins, the redials and the schedule of periodic push/pulls.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct PushPull {
     /// The delay before the latest of the early push/pulls that follow a join.
@@ -201,7 +200,7 @@ impl PushPull {
             record.is_some_and(|it| is_candidate(it, cx))
         };
         let mut failed: Vec<_> = order.filter(is_failed).collect();
-        failed.shared_sort_by_key(|slot| !members.was_alive_in_snapshot(*slot));
+        failed.sort_by_key(|slot| !members.was_alive_in_snapshot(*slot));
         failed.truncate(MAX_SEEDS);
         failed
     }

@@ -4,12 +4,12 @@
 //! turns are further apart, so that the cluster's dial rate does not grow with its size.
 //! `docs/internals/protocol.md` states the resulting bounds.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serf_derive::Saved;
 
 use super::join::MAX_SEEDS;
 use super::{MAX_ROUTINE_DIALS, identify};
@@ -21,7 +21,6 @@ use crate::event::Event;
 use crate::member::{Name, Status};
 use crate::membership::table::record::Record;
 use crate::membership::{Members, same_endpoint};
-use crate::sorted::{SortedMap, SortedSet};
 use crate::time::{Instant, nanos};
 use crate::transport::streams::{Purpose, Role, Streams};
 use crate::wire::Wire;
@@ -67,7 +66,7 @@ impl Seeds {
     }
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Redial {
     pub(crate) seeds: Seeds,
     /// The addresses of earlier joins, latest first, each with the member last seen there.
@@ -75,7 +74,7 @@ pub(crate) struct Redial {
     /// Consecutive dials that a seed answered without becoming a member, as a proxy or a node with
     /// another key does. Each costs a full push/pull. The wire format is kept because HashiCorp's agent
     /// logs an error when it is dialled in the native one.
-    fruitless: SortedMap<SocketAddr, (u32, Wire)>,
+    fruitless: BTreeMap<SocketAddr, (u32, Wire)>,
     /// The latest peer that seems to know this node without being known, or the reverse. One of the
     /// two has restarted without state, and answers probes, so it never fails.
     one_sided: Option<(Role, SocketAddr)>,
@@ -93,7 +92,7 @@ impl Redial {
         Self {
             seeds: Seeds::default(),
             remembered: Vec::new(),
-            fruitless: SortedMap::new(),
+            fruitless: BTreeMap::new(),
             one_sided: None,
             phase: random >> 1,
             turn: random as u32,
@@ -157,7 +156,7 @@ impl Redial {
         if seeds.is_empty() {
             return;
         }
-        let mut lost: SortedSet<_> = seeds.iter().copied().map(canonical).collect();
+        let mut lost: BTreeSet<_> = seeds.iter().copied().map(canonical).collect();
         for (_, record) in members.table().iter() {
             let addr = canonical(record.profile.addr);
             if record.state().is_live() && lost.remove(&addr) {

@@ -2,11 +2,12 @@
 //!
 //! It works like the event buffer, but stores only times and ids.
 
-use serf_derive::Saved;
+use alloc::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
 
 use crate::clock::LamportTime;
 use crate::clock::window::{Refused, Window};
-use crate::sorted::SortedSet;
 use crate::wire::query::QueryKey;
 
 /// The maximum number of stored queries. A flood of distinct times raises the minimum time, and a
@@ -14,10 +15,10 @@ use crate::wire::query::QueryKey;
 pub(crate) const MAX_QUERIES: usize = 1 << 14;
 
 /// The queries of recent times.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct QueryBuffer {
     window: Window,
-    seen: SortedSet<QueryKey>,
+    seen: BTreeSet<QueryKey>,
 }
 
 impl QueryBuffer {
@@ -25,7 +26,7 @@ impl QueryBuffer {
     pub(crate) const fn new(times: u64) -> Self {
         Self {
             window: Window::new(times),
-            seen: SortedSet::new(),
+            seen: BTreeSet::new(),
         }
     }
 

@@ -4,16 +4,16 @@
 //! Each member counts once, and the total is bounded by the cluster size. Answers are delivered at
 //! once; only their senders are stored.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::MAX_OPEN;
 use crate::error::CommandError;
 use crate::member::Name;
 use crate::query::{Answer, NoAnswer, QuerySummary};
-use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::wire::message::QueryResponse;
 use crate::wire::query::{QueryFlags, QueryKey};
@@ -32,7 +32,7 @@ pub(crate) enum Collected {
 }
 
 /// The limits of one query.
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Bounds {
     /// Members that can be expected to answer: those alive or suspected.
     pub(crate) members: usize,
@@ -40,24 +40,24 @@ pub(crate) struct Bounds {
     pub(crate) response_size: usize,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Collector {
     deadline: Instant,
     acks_wanted: bool,
     bounds: Bounds,
-    acked: SortedSet<Name>,
-    responded: SortedSet<Name>,
+    acked: BTreeSet<Name>,
+    responded: BTreeSet<Name>,
     bytes: usize,
     summary: QuerySummary,
     /// The targets that have not responded, or `None` if the targets are unknown.
-    missing: Option<SortedSet<Name>>,
+    missing: Option<BTreeSet<Name>>,
 }
 
 /// The local queries in flight.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Collectors {
-    open: SortedMap<QueryKey, Collector>,
-    by_deadline: SortedSet<(Instant, QueryKey)>,
+    open: BTreeMap<QueryKey, Collector>,
+    by_deadline: BTreeSet<(Instant, QueryKey)>,
 }
 
 impl Collectors {
@@ -81,8 +81,8 @@ impl Collectors {
             deadline,
             acks_wanted,
             bounds,
-            acked: SortedSet::new(),
-            responded: SortedSet::new(),
+            acked: BTreeSet::new(),
+            responded: BTreeSet::new(),
             bytes: 0,
             summary: QuerySummary::default(),
             missing: None,
@@ -93,7 +93,7 @@ impl Collectors {
 
     /// Records the targets, so that the query can end early and name the silent ones. Without known
     /// targets it runs until its deadline.
-    pub(crate) fn expect(&mut self, query: QueryKey, members: SortedSet<Name>) {
+    pub(crate) fn expect(&mut self, query: QueryKey, members: BTreeSet<Name>) {
         if let Some(collector) = self.open.get_mut(&query) {
             collector.missing = (!members.is_empty()).then_some(members);
         }
@@ -120,7 +120,7 @@ impl Collectors {
     /// handler or none, so it counts only once most targets have responded.
     pub(crate) fn unacknowledged(&self, query: QueryKey) -> impl Iterator<Item = &Name> {
         let is_telling = |it: &&Collector| {
-            it.acks_wanted || it.missing.as_ref().map_or(0, SortedSet::len) < it.responded.len()
+            it.acks_wanted || it.missing.as_ref().map_or(0, BTreeSet::len) < it.responded.len()
         };
         let collector = self.open.get(&query).filter(is_telling).into_iter();
         let silent =

@@ -8,7 +8,7 @@
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::{Queries, QueryHandler};
 use crate::context::dest::Dest;
@@ -23,7 +23,7 @@ use crate::wire::message::{self, RawName};
 use crate::wire::query::QueryKey;
 
 /// A vote on this node's name.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Vote {
     query: QueryKey,
     /// The address of the other claimant.

@@ -3,13 +3,13 @@
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize as _, Zeroizing};
 
 use super::{MAX_OPEN, Queries, QueryHandler};
@@ -22,7 +22,6 @@ use crate::keyring::{Keyring, KeyringError};
 use crate::limits::{MAX_REASON, shortened};
 use crate::member::Name;
 use crate::query::{Answer, QueryParams};
-use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::wire::memberlist::{
     KeyRequest, read_key_request, read_key_response, write_key_request, write_key_response,
@@ -43,24 +42,24 @@ const MAX_PAYLOAD: usize = MAX_REASON + (Keyring::MAX_KEYS + 1) * 48;
 const RELAYS: u8 = 3;
 
 /// A local key operation in flight.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct KeyTask {
     id: CommandId,
     /// The members that have not responded.
-    silent: SortedSet<Name>,
+    silent: BTreeSet<Name>,
     report: KeyReport,
 }
 
 /// The local key operations, and the pending responses to those of peers.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct KeyTasks {
-    asked: SortedMap<QueryKey, KeyTask>,
+    asked: BTreeMap<QueryKey, KeyTask>,
     /// `None` unless the application reports when the keyring is saved.
     saving: Option<Box<Saving>>,
 }
 
 /// The responses that wait for the keyring to be saved.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Saving {
     /// The number of keyring changes so far.
     changes: u64,
@@ -68,7 +67,7 @@ struct Saving {
     waiting: Vec<Unsaved>,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Unsaved {
     /// The number of the change that has to be saved.
     change: u64,
@@ -110,7 +109,7 @@ impl QueryHandler<'_> {
     ) -> Result<(CommandId, Option<QueuedQuery>), CommandError> {
         let records = self.members.table().iter().map(|(_, record)| record);
         let live = records.filter(|record| record.state().is_live());
-        let silent: SortedSet<Name> = live.map(|record| record.profile.name.clone()).collect();
+        let silent: BTreeSet<Name> = live.map(|record| record.profile.name.clone()).collect();
         let expected = silent.len();
         let mut payload = key_buffer();
         let key = operation.key();

@@ -19,7 +19,7 @@ pub(crate) mod responder;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use self::buffer::QueryBuffer;
@@ -53,7 +53,7 @@ use crate::wire::query::{QueryFlags, QueryKey};
 const MAX_OPEN: usize = 1024;
 
 /// The queries that a node has sent and received.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Queries {
     pub(crate) clock: LamportClock,
     pub(crate) buffer: QueryBuffer,

@@ -7,7 +7,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::{MAX_OPEN, QueryHandler};
 use crate::context::Cx;
@@ -26,7 +26,7 @@ const REMINDER_ROUNDS: u32 = 3;
 const MAX_REMINDED: usize = 64;
 
 /// The queries to resend, with their deadlines.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Reminders(VecDeque<(Instant, QueuedQuery)>);
 
 impl Reminders {

@@ -1,13 +1,14 @@
 //! Tracks the queries that the application may still answer (wire-protocol reference, section 8.5).
 
-use serf_derive::Saved;
+use alloc::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
 
 use super::MAX_OPEN;
 use crate::context::query::ReplyTo;
 use crate::error::SizeError;
 use crate::member::Name;
 use crate::query::Query;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message;
 use crate::wire::query::{QueryFlags, QueryKey};
@@ -40,7 +41,7 @@ impl From<&message::Query<'_>> for ReplyTo {
     }
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Open {
     deadline: Instant,
     reply_to: ReplyTo,
@@ -48,9 +49,9 @@ struct Open {
 }
 
 /// The queries that the application may still answer. Beyond [`MAX_OPEN`], the one with the lowest Lamport time expires.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Responder {
-    open: SortedMap<QueryKey, Open>,
+    open: BTreeMap<QueryKey, Open>,
 }
 
 impl Responder {

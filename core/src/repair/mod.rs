@@ -31,7 +31,7 @@ mod topics;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 pub(crate) use self::fetch::RequestKind;
 use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET, SILENCE_PROBES};
@@ -68,7 +68,7 @@ const AGREEMENT_PROBES: u32 = 8;
 /// node can wait long for its turn.
 const BACKLOG_PATIENCE_PROBES: u32 = 45;
 
-#[derive(Debug, Clone, Copy, Default, Saved)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct Schedule {
     /// Grows with the fruitless repairs since the last progress or matching checksum. The first ones back off
     /// briefly, because the peer may simply have been behind.
@@ -120,7 +120,7 @@ pub(crate) struct Applied {
     pub(crate) is_mostly_known: bool,
 }
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Repair {
     /// The checksums that precede the ping, indirect ping or ack in the packet being read.
     pub(crate) received: Option<Checksums>,

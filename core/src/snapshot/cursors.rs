@@ -1,9 +1,10 @@
 //! Which user events a node has delivered.
 
+use alloc::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
 
 use crate::clock::LamportTime;
-use crate::sorted::{SortedMap, SortedSet};
 
 /// The last delivered event of each sender.
 ///
@@ -17,7 +18,7 @@ pub struct EventCursors {
     pub(crate) event_clock: u64,
     /// Earlier events predate the node's membership, or may have been delivered without a cursor.
     pub(crate) floor: LamportTime,
-    pub(crate) origins: SortedMap<u64, LamportTime>,
+    pub(crate) origins: BTreeMap<u64, LamportTime>,
     #[serde(default)]
     pub(crate) gossiped: GossipCursor,
 }
@@ -37,5 +38,5 @@ pub(crate) struct GossipCursor {
     pub(crate) from: LamportTime,
     /// An event before this time may have been delivered as a gossiped copy.
     pub(crate) until: LamportTime,
-    pub(crate) hashes: SortedSet<u32>,
+    pub(crate) hashes: BTreeSet<u32>,
 }

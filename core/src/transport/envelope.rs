@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::UNAWAITED_SEQ;
 use super::peer_keys::PeerKeys;
@@ -29,12 +29,12 @@ use crate::wire::seal::{self, FRAME_FIRST_BYTE, PACKET_OVERHEAD, Seal, SealError
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Labels and encrypts packets and streams. Frequently used fields come first in memory.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C)]
 pub(crate) struct Envelope {
     label: Label,
     /// Never saved.
-    #[saved(skip)]
+    #[serde(skip)]
     ring: Option<Box<Ring>>,
     /// The time of the last successful decryption.
     opened: Option<Instant>,
@@ -43,17 +43,17 @@ pub(crate) struct Envelope {
     /// Set if nothing has been decrypted since `reported_at`.
     undecryptable: bool,
     /// Set if the current input arrived in plaintext although there are keys.
-    #[saved(skip)]
+    #[serde(skip)]
     exposed: bool,
     /// Set if the current output is plaintext although there are keys.
-    #[saved(skip)]
+    #[serde(skip)]
     pub(crate) exposes: bool,
     /// A reusable buffer for decryption.
-    #[saved(skip)]
+    #[serde(skip)]
     scratch: Vec<u8>,
     pub(crate) peer_keys: PeerKeys,
     /// The index of the key that decrypted the last stream frame.
-    #[saved(skip)]
+    #[serde(skip)]
     pub(crate) key_in_hand: u8,
     nonces: Rng,
 }

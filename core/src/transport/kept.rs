@@ -3,9 +3,10 @@
 //! The acceptor offers that in its ack. Either end may close a kept stream at any time, which is no failure. If a
 //! message crosses that close, it is sent again on a new stream.
 
+use alloc::collections::BTreeMap;
 use core::net::SocketAddr;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Transport;
 use super::exchange::Closed;
@@ -14,19 +15,18 @@ use crate::action::{StreamId, StreamInput};
 use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// The payload of an ack whose sender keeps the stream. Versions before 0.1.5 ignore it, and close the stream.
 pub(crate) const KEPT: &[u8] = &[1];
 
 /// The idle streams between two messages.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Kept {
-    streams: SortedMap<StreamId, Idle>,
+    streams: BTreeMap<StreamId, Idle>,
 }
 
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Idle {
     peer: SocketAddr,
     is_dialled: bool,

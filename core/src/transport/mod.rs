@@ -23,7 +23,7 @@ pub(crate) mod writer;
 
 use alloc::vec::Vec;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::envelope::Envelope;
 use self::kept::Kept;
@@ -39,20 +39,20 @@ use crate::wire::memberlist::{Compressor, Unpacker};
 pub(crate) const UNAWAITED_SEQ: u32 = u32::MAX;
 
 /// The transport's state. Frequently used fields come first in memory.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C, align(64))]
 pub(crate) struct Transport {
     pub(crate) envelope: Envelope,
     /// A reusable buffer for the coordinate of an ack.
-    #[saved(skip)]
+    #[serde(skip)]
     pub(crate) scratch: Vec<u8>,
     pub(crate) streams: Streams,
     pub(crate) kept: Kept,
     tunnels: Tunnels,
     /// Decompresses packets in memberlist's format.
-    #[saved(skip, default = Unpacker::new)]
+    #[serde(skip, default = "Unpacker::new")]
     pub(crate) unpacker: Unpacker,
-    #[saved(skip, default = Compressor::new)]
+    #[serde(skip, default = "Compressor::new")]
     pub(crate) compressor: Compressor,
 }
 

@@ -3,19 +3,19 @@
 //! A peer that was down or cut off during a rotation has only an older key. Addressed in that key, it stays
 //! a member and receives the next key operation. Keys are given by their index in the keyring.
 
+use alloc::collections::BTreeMap;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::keyring::Keyring;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// The maximum number of peers that are tracked. The one that has been silent for longest makes way.
 const MAX_PEERS: usize = 1024;
 
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct PeerKey {
     key: u8,
     /// When the peer last used the key, or when it was guessed.
@@ -23,7 +23,7 @@ struct PeerKey {
     basis: Basis,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Basis {
     /// The peer has refused the previous key.
     Guessed,
@@ -33,12 +33,12 @@ enum Basis {
     Kept(Instant),
 }
 
-#[derive(Debug, Clone, Default, Saved)]
-pub(crate) struct PeerKeys(SortedMap<SocketAddr, PeerKey>);
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct PeerKeys(BTreeMap<SocketAddr, PeerKey>);
 
 impl PeerKeys {
     pub(super) const fn new() -> Self {
-        Self(SortedMap::new())
+        Self(BTreeMap::new())
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -1,10 +1,11 @@
 //! The open streams, with their roles and deadlines.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::UNAWAITED_SEQ;
 use crate::action::{CommandId, StreamId};
@@ -14,7 +15,6 @@ use crate::context::dest::Dest;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
 use crate::member::{Name, Profile};
-use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 use crate::wire::Wire;
 use crate::wire::memberlist::Framing;
@@ -33,10 +33,10 @@ const CONNECT_PROBES: u32 = 3;
 pub(crate) const IDENTIFY_SEQ: u32 = 0;
 
 /// The open streams, by id.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Streams {
-    open: SortedMap<u64, Stream>,
-    by_deadline: SortedSet<(Instant, u64)>,
+    open: BTreeMap<u64, Stream>,
+    by_deadline: BTreeSet<(Instant, u64)>,
     next: u64,
     inbound: usize,
     /// Bytes of unfinished messages in all streams.
@@ -45,7 +45,7 @@ pub(crate) struct Streams {
     dialled_syncs: u8,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Stream {
     pub(crate) role: Role,
     pub(crate) peer: SocketAddr,
@@ -57,7 +57,7 @@ pub(crate) struct Stream {
 }
 
 /// What a stream is for.
-#[derive(Debug, Clone, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Role {
     /// A peer has connected and has not sent its request yet.
     Inbound,
@@ -81,7 +81,7 @@ pub(crate) enum Role {
 }
 
 /// The reason for a push/pull.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Purpose {
     /// A join command.
     Join(CommandId),

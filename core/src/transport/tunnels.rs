@@ -10,12 +10,13 @@
 //! A tunnel may lose datagrams like any other path. It is closed after `stream_timeout`, so that a driver can bound it
 //! like every other stream. It is dialled again on demand, and beforehand if the acceptor has used it.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
 use core::net::IpAddr;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Transport;
 use super::streams::connect_timeout;
@@ -24,7 +25,6 @@ use crate::context::outbox::{Output, StreamContent, StreamWrite};
 use crate::context::timers::Timer;
 use crate::context::{Cx, Phase};
 use crate::member::Profile;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::Wire;
 
@@ -35,10 +35,10 @@ const MAX_WAITING: usize = 32 << 10;
 const MAX_WRITTEN: usize = 1 << 20;
 
 /// The open tunnels, oldest first.
-pub(super) type Tunnels = SortedMap<StreamId, Tunnel>;
+pub(super) type Tunnels = BTreeMap<StreamId, Tunnel>;
 
 /// This node's end of a tunnel.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum End {
     /// `needs_successor` is true from the acceptor's first datagram until the next tunnel is dialled.
     Dialler { needs_successor: bool },
@@ -46,7 +46,7 @@ enum End {
     Acceptor { may_answer: bool },
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Tunnel {
     peer: Arc<Profile>,
     role: End,

@@ -1,11 +1,11 @@
 //! The application's admission rule.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Member, Node};
 
 /// Log filters name this target, so it does not follow the module's path.
@@ -55,7 +55,7 @@ const MAX_REJECTIONS: usize = 1024;
 
 /// Why the rule refused newcomers, by address, for the error of a join that admitted none.
 #[derive(Debug, Default)]
-pub(crate) struct Rejections(SortedMap<SocketAddr, String>);
+pub(crate) struct Rejections(BTreeMap<SocketAddr, String>);
 
 impl Rejections {
     pub(crate) fn record(&mut self, addr: SocketAddr, verdict: Result<(), &str>) {

@@ -3,8 +3,9 @@
 //! If requests arrive faster than they are taken, the oldest is always about to expire, and work on it is wasted. So
 //! they are taken in order only until the oldest has used half of its time. While it has, the newest goes first.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serf_core::Instant;
-use serf_core::sorted::{SortedMap, SortedSet};
 
 /// An item that waits.
 #[derive(Debug)]
@@ -19,15 +20,15 @@ pub(crate) struct Entry<T> {
 
 #[derive(Debug)]
 pub(crate) struct Backlog<T> {
-    by_arrival: SortedMap<u64, Entry<T>>,
-    deadlines: SortedSet<(Instant, u64)>,
+    by_arrival: BTreeMap<u64, Entry<T>>,
+    deadlines: BTreeSet<(Instant, u64)>,
 }
 
 impl<T> Default for Backlog<T> {
     fn default() -> Self {
         Self {
-            by_arrival: SortedMap::new(),
-            deadlines: SortedSet::new(),
+            by_arrival: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
         }
     }
 }

@@ -1,11 +1,11 @@
 //! This node's queries in flight, and their streams of answers.
 
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use async_channel::{Receiver, Sender, unbounded};
 use futures_lite::{Stream, StreamExt};
-use serf_core::sorted::SortedMap;
 use serf_core::{Answer, QueryKey, QuerySummary};
 
 /// Unread answers per query. Further ones are dropped and counted.
@@ -74,7 +74,7 @@ impl Stream for Answers {
 
 /// The driver's half.
 #[derive(Debug, Default)]
-pub(crate) struct Queries(SortedMap<QueryKey, InFlight>);
+pub(crate) struct Queries(BTreeMap<QueryKey, InFlight>);
 
 #[derive(Debug)]
 struct InFlight {

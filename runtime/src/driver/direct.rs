@@ -1,6 +1,7 @@
 //! The callers of direct messages and requests: those in flight, and those that wait for a slot.
 
-use serf_core::sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use serf_core::{CommandError, CommandId, Instant, Outcome, StreamFailure};
 
 use crate::api::backlog::{Backlog, Entry};
@@ -26,14 +27,14 @@ const TIMED_OUT: Outcome = Outcome::Replied(Err(StreamFailure::TimedOut));
 #[derive(Debug, Default)]
 pub(crate) struct DirectCalls {
     /// The receiver and the caller of each message in flight. The node bounds their number.
-    in_flight: SortedMap<CommandId, (String, Caller)>,
+    in_flight: BTreeMap<CommandId, (String, Caller)>,
     /// The messages to each member that is at its limit.
-    waiting: SortedMap<String, Backlog<Waiting>>,
+    waiting: BTreeMap<String, Backlog<Waiting>>,
     arrivals: u64,
     /// The number of arrivals at which the cancelled calls are removed.
     sweep_at: u64,
     /// Those members for which a slot has become free.
-    freed: SortedSet<String>,
+    freed: BTreeSet<String>,
 }
 
 impl DirectCalls {

@@ -1,11 +1,11 @@
 //! Passes a node's output to the application: its callers, subscribers, views and files.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::mpsc;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use serf_core::sorted::SortedMap;
 use serf_core::{Action, CommandId, Event, Instant, MessageIntake, Node, Outcome, Request};
 use tracing::{Level, enabled};
 
@@ -38,9 +38,9 @@ pub(crate) struct Dispatcher {
     /// The time of the current wake-up.
     pub(super) now: Instant,
     /// The callers of commands in flight. The node bounds their number.
-    pub(super) calls: SortedMap<CommandId, Reply<Result<Outcome, CallError>>>,
+    pub(super) calls: BTreeMap<CommandId, Reply<Result<Outcome, CallError>>>,
     /// Each peer's reason for refusing a stream, for the errors of joins.
-    pub(super) refusals: SortedMap<SocketAddr, String>,
+    pub(super) refusals: BTreeMap<SocketAddr, String>,
     pub(super) direct: DirectCalls,
     /// What the node was last told to do with direct messages.
     message_intake: MessageIntake,
@@ -68,8 +68,8 @@ impl Dispatcher {
         let (ending, end) = end::channel();
         let dispatcher = Self {
             now,
-            calls: SortedMap::new(),
-            refusals: SortedMap::new(),
+            calls: BTreeMap::new(),
+            refusals: BTreeMap::new(),
             direct: DirectCalls::default(),
             message_intake: MessageIntake::Open,
             queries: Queries::default(),

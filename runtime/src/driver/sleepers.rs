@@ -1,9 +1,9 @@
 //! Timers for callers, on the node's clock. A handle works on any runtime, so it has none of its own.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serf_core::Instant;
-use serf_core::sorted::SortedMap;
 
 use crate::command::Reply;
 
@@ -14,7 +14,7 @@ const MIN_SWEEP: usize = 16;
 #[derive(Debug, Default)]
 pub(crate) struct Sleepers {
     /// By deadline, and then in order of arrival.
-    callers: SortedMap<(Instant, u64), Reply<()>>,
+    callers: BTreeMap<(Instant, u64), Reply<()>>,
     arrivals: u64,
     /// The number of sleepers at which the cancelled ones are removed.
     sweep_at: usize,

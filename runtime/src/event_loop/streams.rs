@@ -1,12 +1,12 @@
 //! The loop's side of a node's streams. Each has a task, which it reaches through channels.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
 use async_channel::{Receiver, Sender, bounded, unbounded};
 use futures_lite::StreamExt as _;
-use serf_core::sorted::SortedMap;
 use serf_core::{StreamFailure, StreamId, StreamInput};
 use tracing::debug;
 
@@ -30,7 +30,7 @@ pub(crate) struct Streams<R: Runtime> {
     /// Taken by [`listen`](Self::listen).
     listener: Option<R::Listener>,
     /// The streams that the node has not closed. Ordered, because dropping one wakes its task.
-    open: SortedMap<StreamId, Open>,
+    open: BTreeMap<StreamId, Open>,
     inputs: Pin<Box<Receiver<Input<R::Stream>>>>,
     /// The number of tasks at which connections are refused. It includes closed streams that are
     /// still flushing.
@@ -57,7 +57,7 @@ impl<R: Runtime> Streams<R> {
         Self {
             tasks: Tasks::new(runtime, sender, driver.running()),
             listener: Some(listener),
-            open: SortedMap::new(),
+            open: BTreeMap::new(),
             inputs: Box::pin(inputs),
             max_tasks: 2 * params.max_inbound_streams,
             max_written: 2 * params.max_stream_message,

@@ -4,7 +4,6 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 
 use if_addrs::IfAddr;
-use serf_core::sorted::SharedSort as _;
 
 use crate::api::error::BindError;
 
@@ -121,7 +120,7 @@ fn by_preference(mut candidates: Vec<Candidate>, default: Option<&str>) -> Vec<I
         candidates
             .retain(|candidate| !candidate.is_host_local(default) || candidate.ip.is_loopback());
     }
-    candidates.shared_sort_by_key(|candidate| {
+    candidates.sort_by_key(|candidate| {
         let is_default = default == Some(candidate.interface_name());
         (
             candidate.is_host_local(default),

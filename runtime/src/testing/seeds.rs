@@ -9,8 +9,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 use std::vec;
 
-use serf_core::sorted::SharedSort as _;
-
 pub(super) const SEEDS: &str = "SERF_SEEDS";
 const SHARD: &str = "SERF_SHARD";
 const TIME_BUDGET: &str = "SERF_TIME_BUDGET";
@@ -137,7 +135,7 @@ fn parse_list(text: &str) -> Option<Vec<Range<u64>>> {
     let mut ranges = items
         .map(|item| parse_range(item.trim()))
         .collect::<Option<Vec<_>>>()?;
-    ranges.shared_sort_by_key(|range| range.start);
+    ranges.sort_by_key(|range| range.start);
     Some(ranges)
 }
 

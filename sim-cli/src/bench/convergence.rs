@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use serf_core::sorted::SharedSort;
 use serf_sim::scenario::{Report, Times, Trial};
 use serf_sim::{Latency, Link};
 use serf_sim_report::chart::plot::{Plot, Point};
@@ -157,7 +156,7 @@ fn jobs(args: &Args) -> Result<Vec<Job>, BadInput> {
         ("cluster.joined".to_owned(), "true".to_owned()),
     ];
     let mut sizes = args.nodes_or(&[100, 1_000]).to_vec();
-    sizes.shared_sort();
+    sizes.sort();
     let mut jobs = Vec::new();
     for nodes in sizes {
         check_nodes(nodes)?;

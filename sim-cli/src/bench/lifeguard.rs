@@ -1,9 +1,9 @@
 //! `serf-sim bench lifeguard`: the tables of the Lifeguard paper, beside its numbers.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use serf_core::sorted::SortedMap;
 use serf_sim::lifeguard::{Anomaly, Experiment, Outcome, Variant};
 use serf_sim::scenario::quantile;
 use serf_sim_report::distributions;
@@ -71,8 +71,8 @@ struct Row {
     at_healthy: u64,
     messages: u64,
     bytes: u64,
-    false_failures_by_concurrent: SortedMap<usize, u64>,
-    at_healthy_by_concurrent: SortedMap<usize, u64>,
+    false_failures_by_concurrent: BTreeMap<usize, u64>,
+    at_healthy_by_concurrent: BTreeMap<usize, u64>,
     /// The number of members that had a single anomaly.
     once: usize,
     /// The time until the first healthy member detected each anomaly, if one did in time.
@@ -92,7 +92,7 @@ pub(crate) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
         let outcome = experiment.run(*seed);
         outcome.inspect_err(|failure| errln!("{failure}")).ok()
     };
-    let mut by_seed = SortedMap::<_, Row>::new();
+    let mut by_seed = BTreeMap::<_, Row>::new();
     let limits = Limits::new(args.jobs, None);
     let all = spread(work.len() as u64, limits, run, |bar, nth, outcome| {
         let (experiment, seed) = &work[nth as usize];
@@ -267,7 +267,7 @@ fn tables(rows: &[Row]) -> String {
     let counts = || rows[0].false_failures_by_concurrent.keys();
     let heads = Vec::from_iter(counts().map(usize::to_string));
     let by_count = rows.iter().map(|row| {
-        let by = |of: &SortedMap<usize, u64>, count| of.get(count).copied().unwrap_or_default();
+        let by = |of: &BTreeMap<usize, u64>, count| of.get(count).copied().unwrap_or_default();
         let cells = counts().map(|count| {
             let all = by(&row.false_failures_by_concurrent, count);
             format!("{all}, {}", by(&row.at_healthy_by_concurrent, count))

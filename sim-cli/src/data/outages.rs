@@ -1,9 +1,9 @@
 //! `[outages]`: one fault for each row of a trace, which has a node, a start and an end.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
-use serf_core::sorted::{SharedSort, SortedMap};
 use serf_sim::scenario::{Cluster, Span};
 use toml::{Table, Value};
 
@@ -163,7 +163,7 @@ impl Outages {
             }
             outages.push(outage);
         }
-        outages.shared_sort_by(|one, other| {
+        outages.sort_by(|one, other| {
             one.start
                 .total_cmp(&other.start)
                 .then(one.node.cmp(&other.node))
@@ -258,10 +258,10 @@ fn indices(
     let mut known = Vec::from_iter(members.iter().map(String::as_str));
     if !scenario.contains_key("member") && !cells().all(|cell| known.contains(&cell)) {
         known = cells().filter(|cell| !cell.is_empty()).collect();
-        known.shared_sort();
+        known.sort();
         known.dedup();
     }
-    let known = SortedMap::from_iter(known.into_iter().zip(0..));
+    let known = BTreeMap::from_iter(known.into_iter().zip(0..));
     let node = |row: &Row| {
         let cell = row.cell(column);
         let node = if has_indices {

@@ -1,9 +1,9 @@
 //! `[round_trips]`: the latencies between regions, from a matrix or from one row for each pair.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
-use serf_core::sorted::{SharedSort, SortedMap};
 use serf_sim::scenario::Span;
 use toml::Table;
 
@@ -161,13 +161,13 @@ impl RoundTrips {
         entries: &[Entry<'_>],
         names: &[String],
     ) -> Result<Vec<Vec<String>>, BadInput> {
-        let indices = SortedMap::from_iter(names.iter().map(|name| plain(name)).zip(0..));
+        let indices = BTreeMap::from_iter(names.iter().map(|name| plain(name)).zip(0..));
         let index = |name| indices.get(&plain(name)).copied();
         let mut columns = Vec::from_iter(entries.iter().map(|entry| entry.column));
-        columns.shared_sort();
+        columns.sort();
         columns.dedup();
         let notation = Notation::of(sheet, &columns, self.decimal)?;
-        let mut seconds = SortedMap::<(usize, usize), f64>::new();
+        let mut seconds = BTreeMap::<(usize, usize), f64>::new();
         for Entry {
             from,
             to,

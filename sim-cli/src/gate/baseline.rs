@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::SortedMap;
 
 use super::Subject;
 use crate::BadInput;
@@ -19,7 +18,7 @@ const FORMAT: u64 = 3;
 
 /// Statistics with at most one value per seed, by name. Lower is better.
 #[derive(Debug, Default)]
-pub(crate) struct Measurements(pub(super) SortedMap<String, Series>);
+pub(crate) struct Measurements(pub(super) BTreeMap<String, Series>);
 
 #[derive(Debug, Default)]
 pub(super) struct Series {
@@ -70,7 +69,7 @@ pub(super) struct Baseline {
     #[serde(default)]
     pub(super) version: Option<String>,
     pub(super) scenario: Option<Subject>,
-    pub(super) statistics: SortedMap<String, Entry>,
+    pub(super) statistics: BTreeMap<String, Entry>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -192,7 +191,7 @@ impl Baseline {
         }
     }
 
-    fn of_first_format(mut statistics: SortedMap<String, Entry>) -> Self {
+    fn of_first_format(mut statistics: BTreeMap<String, Entry>) -> Self {
         // Every seed has a value for its traffic.
         let seeds = statistics.values().map(|it| it.seeds).max().unwrap_or(0);
         for entry in statistics.values_mut() {

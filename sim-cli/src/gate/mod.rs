@@ -11,8 +11,9 @@ mod subject;
 mod tests;
 mod tolerance;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::SortedMap;
 use serf_sim_report::table::{heading, optional, table};
 
 use crate::BadInput;
@@ -138,7 +139,7 @@ pub(crate) struct Comparison {
     /// The worst of the statistics.
     verdict: Finding,
     seeds_needed: Option<u64>,
-    statistics: SortedMap<String, Decision>,
+    statistics: BTreeMap<String, Decision>,
     /// The statistics that the baseline lacks, as one of an earlier version does.
     #[serde(default)]
     not_judged: Vec<String>,
@@ -179,7 +180,7 @@ impl Comparison {
             let decision = Decision::of(before, now, rule, is_repeat);
             Some((name.clone(), decision))
         });
-        let statistics = SortedMap::from_iter(decisions);
+        let statistics = BTreeMap::from_iter(decisions);
         let all = || statistics.values();
         let undecided = all().filter(|it| it.verdict == Finding::Undecided);
         let worst = all().map(|it| it.verdict).max();

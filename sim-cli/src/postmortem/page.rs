@@ -1,6 +1,7 @@
 //! The report of `serf-sim postmortem`.
 
-use serf_core::sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use serf_sim::postmortem::{Case, Condition, Postmortem};
 use serf_sim_report::chart::scale::Scale;
 use serf_sim_report::chart::svg::{rect, text, time_axis};
@@ -24,12 +25,12 @@ pub(super) fn html(
     gaps: &[String],
     reconstruction: Option<&Reconstruction>,
 ) -> String {
-    let names: SortedSet<&str> = found
+    let names: BTreeSet<&str> = found
         .witnesses()
         .iter()
         .map(|it| it.name.as_str())
         .collect();
-    let failed: SortedSet<&str> = found.cases().iter().map(|it| it.member.as_str()).collect();
+    let failed: BTreeSet<&str> = found.cases().iter().map(|it| it.member.as_str()).collect();
     let head = format!(
         "<header><h1>Postmortem</h1>\n<p class=\"about\">{} of {} members provided records. \
          {} marked as failed.</p>\n<p class=\"fine\">{}</p></header>\n",
@@ -38,7 +39,7 @@ pub(super) fn html(
             .witnesses()
             .iter()
             .flat_map(|it| &it.members)
-            .collect::<SortedSet<_>>()
+            .collect::<BTreeSet<_>>()
             .len(),
         match failed.len() {
             0 if !gaps.is_empty() => "It is unknown whether any was".to_owned(),

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use serf_core::sorted::SharedSort;
 use serf_sim::scenario::tune::{Assessment, Basis, Bounds, has_recurring_faults, left_out};
 use serf_sim::scenario::{Trial, quantile};
 use serf_sim_report::table::table;
@@ -100,7 +99,7 @@ impl Setting {
         };
         let weight = |rate: Bounds| (rate.low, rate.high);
         let mut causes = Vec::from_iter(&found.causes);
-        causes.shared_sort_by(|one, other| {
+        causes.sort_by(|one, other| {
             let order = weight(one.failures_per_week).partial_cmp(&weight(other.failures_per_week));
             order.unwrap_or(std::cmp::Ordering::Equal)
         });

@@ -10,7 +10,6 @@ mod page;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use serf_core::sorted::SharedSort;
 use serf_sim::scenario::tune::{self, Goal};
 use serf_sim::scenario::{Span, Trial};
 
@@ -140,7 +139,7 @@ fn search(args: &Args, source: &Source, seed: u64) -> Result<Vec<Setting>, BadIn
         true => args.detection_times.clone(),
         false => COARSE.map(Duration::from_secs).to_vec(),
     };
-    times.shared_sort();
+    times.sort();
     times.dedup();
     let candidates = Vec::from_iter([None].into_iter().chain(times.into_iter().map(Some)));
     let is_last = |it: &Setting| !is_given && it.detection_time.is_some() && it.is_within;
@@ -153,7 +152,7 @@ fn search(args: &Args, source: &Source, seed: u64) -> Result<Vec<Setting>, BadIn
         let between = Vec::from_iter(between.filter(|it| below < it && it < above).map(Some));
         found.extend(assess(args, source, &between, seed, &|it| !it.is_safe())?);
     }
-    found.shared_sort_by_key(|(time, _)| *time);
+    found.sort_by_key(|(time, _)| *time);
     Ok(found.into_iter().map(|(_, setting)| setting).collect())
 }
 

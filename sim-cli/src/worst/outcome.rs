@@ -1,7 +1,6 @@
 //! The result of a search: its verdict, its table, its scenario file and its report.
 
 use serde::Serialize;
-use serf_core::sorted::SharedSort;
 use serf_sim::scenario::model::Model;
 use serf_sim::scenario::worst::{Among, Figure, Goal, Reading, Search};
 use serf_sim::scenario::{Trial, Wrong};
@@ -31,7 +30,7 @@ pub(super) struct Readings {
 impl Readings {
     pub(super) fn new(own_seed: Option<Reading>, others: impl Iterator<Item = Reading>) -> Self {
         let mut others = Vec::from_iter(others);
-        others.shared_sort_by(Reading::compare);
+        others.sort_by(Reading::compare);
         Self {
             own_seed,
             median_of_other_seeds: others.get(others.len() / 2).copied(),

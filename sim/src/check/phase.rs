@@ -1,10 +1,10 @@
 //! The one definition of "healed", and the phases that follow from it.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use serf_core::keyring::Keyring;
-use serf_core::sorted::SortedMap;
 use serf_core::{Instant, Params};
 
 use crate::world::{Excuse, World};
@@ -113,7 +113,7 @@ impl World {
     /// share its view.
     pub(super) fn converged_replicas(&self) -> Option<(Duration, Vec<Replica>)> {
         (self.phase() >= Phase::Converged).then_some(())?;
-        let mut clusters = SortedMap::<u64, Vec<usize>>::new();
+        let mut clusters = BTreeMap::<u64, Vec<usize>>::new();
         for (index, node) in self.nodes().filter(|it| self.uses_native_wire(it.0)) {
             clusters.entry(node.view_digest()).or_default().push(index);
         }

@@ -2,7 +2,8 @@
 //!
 //! A reaped member is no longer listed as failed, which would otherwise look like a recovery.
 
-use serf_core::sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use serf_core::{Event, MemberEvent, MemberEventKind};
 
 use super::views::FailureViews;
@@ -27,7 +28,7 @@ const PERIODS: usize = 16;
 pub(super) struct Absences {
     pub(super) views: FailureViews,
     /// By member, oldest first.
-    periods: SortedMap<usize, Vec<Forgotten>>,
+    periods: BTreeMap<usize, Vec<Forgotten>>,
 }
 
 impl Absences {

@@ -5,7 +5,6 @@ use std::mem;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use serf_core::sorted::SharedSort as _;
 use serf_core::{Cause, Instant, MemberEvent, Name, Node};
 
 use crate::hosts::{Host, State};
@@ -128,7 +127,7 @@ struct Suspicion {
 impl Incidents {
     pub(super) fn all(&self) -> Vec<&Incident> {
         let mut all: Vec<&Incident> = self.all.iter().collect();
-        all.shared_sort_by_key(|incident| incident.excuse);
+        all.sort_by_key(|incident| incident.excuse);
         all
     }
 

@@ -15,7 +15,6 @@ mod verdicts;
 mod views;
 
 #[cfg(feature = "internal")]
-use serf_core::sorted::SharedSort as _;
 use serf_core::{Event, Instant, MemberEvent, MemberEventKind};
 
 use crate::hosts::State;
@@ -63,10 +62,7 @@ impl Chronicle {
     pub fn by_zone(zones: &[String]) -> Self {
         let mut chronicle = Self::default();
         chronicle.samples.order = (0..zones.len()).collect();
-        chronicle
-            .samples
-            .order
-            .shared_sort_by_key(|&node| &zones[node]);
+        chronicle.samples.order.sort_by_key(|&node| &zones[node]);
         chronicle
     }
 

@@ -1,10 +1,9 @@
 //! One machine: its node, its configuration, and the inputs that wait for it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
 use serf_core::keyring::Keyring;
-use serf_core::sorted::SortedMap;
 use serf_core::{
     Answer, CommandId, Identity, Instant, Node, Outcome, Params, QueryKey, QuerySummary, StreamId,
 };
@@ -113,7 +112,7 @@ pub(crate) struct Host {
     pub(crate) queue_full_until: Option<Instant>,
     /// The number of starts. Each has a seed of its own.
     pub(crate) starts: u64,
-    pub(crate) streams: SortedMap<StreamId, (ConnectionId, Side)>,
+    pub(crate) streams: BTreeMap<StreamId, (ConnectionId, Side)>,
     /// The messages sent since the node was blocked.
     pub(super) held: Vec<Held>,
     /// The inputs that arrived while the node could not read them.
@@ -180,7 +179,7 @@ impl Host {
             queue_full_until: None,
             starts: 0,
             alarm: Alarm::default(),
-            streams: SortedMap::new(),
+            streams: BTreeMap::new(),
             off: false,
             blocked: false,
             held: Vec::new(),

@@ -1,8 +1,8 @@
 //! The seeds in a host's configuration. The node dials them by itself, as a real one does.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Instant, Node, Seeds};
 
 use super::{Directory, Hosts};
@@ -49,7 +49,7 @@ impl Hosts {
     /// Connects the nodes with seeds that have equal views. A redial merges clusters without a
     /// command, so no outcome reports it.
     pub(crate) fn note_reunions(&mut self, now: Instant) {
-        let mut firsts = SortedMap::new();
+        let mut firsts = BTreeMap::new();
         for index in 0..self.len() {
             let host = &self[index];
             let has_seeds = host.seeds.is_some() || host.joins_itself;

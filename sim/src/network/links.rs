@@ -1,6 +1,6 @@
 //! Selects the link between two nodes.
 
-use serf_core::sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::flow::MAX_PAYLOAD;
 use super::packet::{DATAGRAM_HEADERS, SEGMENT_HEADERS};
@@ -92,7 +92,7 @@ pub(crate) struct Links {
     pub(crate) default: Link,
     routes: Vec<(RouteId, Route)>,
     next_route: u32,
-    single: SortedMap<(usize, usize), Link>,
+    single: BTreeMap<(usize, usize), Link>,
 }
 
 impl Links {
@@ -101,7 +101,7 @@ impl Links {
             default,
             routes: Vec::new(),
             next_route: 0,
-            single: SortedMap::new(),
+            single: BTreeMap::new(),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Network state beyond single links: regions, uplink queues, loss bursts and replayed datagrams.
 
+use std::collections::BTreeMap;
+
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-
-use serf_core::sorted::SortedMap;
 
 use crate::network::link::{Burst, nanos};
 use crate::network::packet::sending_time;
@@ -87,7 +87,7 @@ pub struct Uplink {
 /// The uplinks of nodes that have a limit.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Uplinks {
-    limits: SortedMap<usize, (Uplink, u64)>,
+    limits: BTreeMap<usize, (Uplink, u64)>,
     /// When the last queued packet leaves, even if its limit has been removed.
     busy_until: u64,
 }

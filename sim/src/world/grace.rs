@@ -1,10 +1,10 @@
 //! The grace period of a scenario's leave or shutdown, in which the application finishes its work.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 #[cfg(feature = "internal")]
 use serf_core::Instant;
-use serf_core::sorted::SortedMap;
 
 use super::World;
 use super::hosting::Notice;
@@ -17,7 +17,7 @@ pub(super) struct Grace {
     /// Whether the application answers requests to stop.
     is_enabled: bool,
     /// By node index.
-    stopping: SortedMap<usize, Stopping>,
+    stopping: BTreeMap<usize, Stopping>,
 }
 
 #[derive(Debug)]

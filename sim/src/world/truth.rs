@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use serf_core::sorted::SharedSort as _;
 use serf_core::{Node, Status};
 
 use super::World;
@@ -114,7 +113,7 @@ impl Truth {
             clusters[self.parts[node]].push(node);
         }
         clusters.retain(|it| !it.is_empty());
-        clusters.shared_sort_by_key(|it| std::cmp::Reverse(it.len()));
+        clusters.sort_by_key(|it| std::cmp::Reverse(it.len()));
         clusters
     }
 
@@ -185,7 +184,7 @@ impl Truth {
                 surplus.push(member);
             }
         }
-        surplus.shared_sort_by(|one, other| one.name().cmp(other.name()));
+        surplus.sort_by(|one, other| one.name().cmp(other.name()));
         if missing.is_empty() && surplus.is_empty() {
             return None;
         }

@@ -1,9 +1,9 @@
 //! Saves the last coalesced event of each name, so that no older one runs after a restart.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serf_core::coalesce::{MAX_WAITING, UserCoalescer};
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{LamportTime, UserEvent};
 use serf_tokio::files::{Store, Transaction};
 
@@ -13,8 +13,8 @@ const TABLE: &str = "newest-events";
 /// The names in the table. Beyond the limit, that with the oldest event is evicted.
 #[derive(Debug, Default)]
 pub(super) struct NewestEvents {
-    times: SortedMap<Arc<str>, LamportTime>,
-    by_time: SortedSet<(LamportTime, Arc<str>)>,
+    times: BTreeMap<Arc<str>, LamportTime>,
+    by_time: BTreeSet<(LamportTime, Arc<str>)>,
 }
 
 impl NewestEvents {

@@ -1,11 +1,11 @@
 //! Coalesces events, and saves those that wait so that a crash loses none.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serf_core::coalesce::{MemberBurst, MemberCoalescer, Periods, UserCoalescer};
-use serf_core::sorted::SortedMap;
 use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, UserEvent};
 use serf_tokio::files::Transaction;
 
@@ -25,11 +25,11 @@ const PERIODS: Periods = Periods {
 pub(super) struct Pipeline {
     members: MemberCoalescer,
     /// The address of each failure or leave in `members`.
-    departures: SortedMap<Name, SocketAddr>,
+    departures: BTreeMap<Name, SocketAddr>,
     users: UserCoalescer,
     newest: NewestEvents,
     /// The signers of the events in `users`.
-    signers: SortedMap<UserEvent, Signed>,
+    signers: BTreeMap<UserEvent, Signed>,
     handlers: Arc<Handlers>,
     /// Changes that must commit together with the jobs of the returned events.
     pub(super) transaction: Transaction,
@@ -44,9 +44,9 @@ impl Pipeline {
         Self {
             members: MemberCoalescer::new(PERIODS),
             users: UserCoalescer::new(PERIODS),
-            departures: SortedMap::new(),
+            departures: BTreeMap::new(),
             newest: NewestEvents::default(),
-            signers: SortedMap::new(),
+            signers: BTreeMap::new(),
             handlers,
             transaction: Transaction::new(),
             next_key: 0,

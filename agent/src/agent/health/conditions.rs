@@ -1,10 +1,10 @@
 //! Lasting problems between this agent and other members. `/healthz`, the metrics, the log and `serf why`
 //! all take them from here, so they agree.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use serf_core::sorted::SortedSet;
 use serf_core::{Name, PeerPath, Side};
 use serf_tokio::{Stats, Stopped};
 
@@ -213,7 +213,7 @@ fn cut_off(stats: &Stats) -> Option<Condition> {
 fn detoured(stats: &Stats) -> Option<Condition> {
     let detours = stats.reachability.detours.iter();
     let members: Vec<_> = detours.map(|detour| detour.member.to_string()).collect();
-    let mut relays = SortedSet::new();
+    let mut relays = BTreeSet::new();
     for path in detour_paths(stats) {
         if let PeerPath::Relay(relay) = path {
             relays.insert(relay);
@@ -266,7 +266,7 @@ pub(crate) async fn watch(agent: Arc<Agent>) -> Result<(), Stopped> {
             agent.review_departures().await?;
         }
         let current = agent.conditions(&agent.handle.stats().await?);
-        let codes: SortedSet<_> = current.iter().map(|condition| condition.code).collect();
+        let codes: BTreeSet<_> = current.iter().map(|condition| condition.code).collect();
         for ended in logged.iter().filter(|old| !codes.contains(old.code)) {
             tracing::info!(target: "agent", "The condition '{}' has ended", ended.code);
         }

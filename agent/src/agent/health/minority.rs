@@ -4,10 +4,9 @@
 //! omits those that asked to be forgotten. So a failed member counts as *lost* until it returns, is
 //! forced to leave, or a new member takes its place.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Cause, MemberEventKind, Name};
 
 /// The lost members, with the time of their failure, oldest first.
@@ -79,7 +78,7 @@ impl LostMembers {
     }
 
     /// Returns the lost members, with the time since each has failed.
-    pub(in crate::agent) fn ages(&mut self, now: Instant) -> SortedMap<Name, Duration> {
+    pub(in crate::agent) fn ages(&mut self, now: Instant) -> BTreeMap<Name, Duration> {
         self.members
             .retain(|(_, failed)| now - *failed < self.limit);
         let members = self.members.iter();

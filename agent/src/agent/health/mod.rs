@@ -14,12 +14,11 @@ pub(super) mod minority;
 pub(super) mod readiness;
 pub(crate) mod symptoms;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
 use std::time::Duration;
 
 use serde::Serialize;
-use serf_core::sorted::SortedSet;
 use serf_core::{Event, Name, PeerPath};
 use serf_tokio::Stats;
 use tokio::time::Instant;
@@ -148,7 +147,7 @@ impl Signs {
         if probes.len() < ONE_WAY_PROBES {
             return over_streams;
         }
-        let members: SortedSet<_> = probes.iter().map(|(member, _)| member).collect();
+        let members: BTreeSet<_> = probes.iter().map(|(member, _)| member).collect();
         members.len().max(over_streams)
     }
 
@@ -180,7 +179,7 @@ impl Signs {
 /// Returns how each detour gets around its fault. If only a stream reaches the relay, the stream does that.
 pub(super) fn detour_paths(stats: &Stats) -> Vec<&PeerPath> {
     let detours = &stats.reachability.detours;
-    let over_streams: SortedSet<_> = detours
+    let over_streams: BTreeSet<_> = detours
         .iter()
         .filter(|detour| detour.path == PeerPath::Stream)
         .map(|detour| &detour.member)

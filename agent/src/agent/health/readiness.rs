@@ -3,10 +3,10 @@
 //! Unlike health, it ignores what happens to other members. A condition that all agents see at once
 //! would leave a service without any endpoint.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
-use serf_core::sorted::SortedSet;
 use serf_tokio::Stats;
 
 use super::{CANNOT_DECRYPT, LEAVING};
@@ -77,7 +77,7 @@ impl Readiness {
             .iter()
             .flatten()
             .flat_map(|finding| &finding.foreign_seeds);
-        foreign.collect::<SortedSet<_>>().len() >= alive.max(1)
+        foreign.collect::<BTreeSet<_>>().len() >= alive.max(1)
     }
 }
 

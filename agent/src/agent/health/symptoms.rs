@@ -1,10 +1,10 @@
 //! Measures this agent's link and process, publishes what is unusual, and keeps track of the members that are lossy,
 //! slow or stalling. A cluster that is well publishes nothing.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::sorted::{SharedSort, SortedMap};
 use serf_core::{Config, Counters, Member, Name, Status};
 use serf_tokio::{CallError, States, Stats};
 use tokio::time::{Instant, sleep_until};
@@ -103,8 +103,8 @@ fn reading(before: &Counters, stats: &Stats, delay: Duration) -> Reading {
     }
 }
 
-fn published_symptoms(states: &States) -> SortedMap<Name, Symptoms> {
-    let mut all = SortedMap::new();
+fn published_symptoms(states: &States) -> BTreeMap<Name, Symptoms> {
+    let mut all = BTreeMap::new();
     for (member, state) in states.all().iter() {
         let symptoms = state
             .get(SYMPTOMS_KEY)
@@ -116,17 +116,17 @@ fn published_symptoms(states: &States) -> SortedMap<Name, Symptoms> {
     all
 }
 
-fn is_among_worst(own: &Symptoms, others: &SortedMap<Name, Symptoms>, pace: Pace) -> bool {
+fn is_among_worst(own: &Symptoms, others: &BTreeMap<Name, Symptoms>, pace: Pace) -> bool {
     let is_as_bad = |other: &&Symptoms| other.severity(pace) >= own.severity(pace);
     others.values().filter(is_as_bad).count() < MAX_PUBLISHERS
 }
 
-fn judge(live: &[Member], mut known: SortedMap<Name, Symptoms>, pace: Pace) -> Culprits {
+fn judge(live: &[Member], mut known: BTreeMap<Name, Symptoms>, pace: Pace) -> Culprits {
     let symptoms = live.iter().filter_map(|it| known.remove_entry(it.name()));
     let mut symptoms = Vec::from_iter(symptoms);
-    symptoms.shared_sort_by(|one, other| other.1.severity(pace).total_cmp(&one.1.severity(pace)));
+    symptoms.sort_by(|one, other| other.1.severity(pace).total_cmp(&one.1.severity(pace)));
     symptoms.truncate(MAX_PUBLISHERS);
     let has_mute = !live.iter().all(is_known_to);
-    let symptoms = SortedMap::from_iter(symptoms);
+    let symptoms = BTreeMap::from_iter(symptoms);
     Culprits::among(&symptoms, live.len(), has_mute, pace)
 }

@@ -3,13 +3,12 @@
 //! Every agent announces the service `_serf_CLUSTER._tcp.local.` with its node name and address,
 //! and joins the agents that announce it too. This is compatible with HashiCorp's agents.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use mdns_sd::{IfKind, Receiver, ResolvedService, ServiceDaemon, ServiceEvent, ServiceInfo};
-
-use serf_core::sorted::{SharedSort, SortedSet};
 
 use crate::agent::{Agent, describe_join_error};
 use crate::config::Discover;
@@ -83,7 +82,7 @@ fn announcement(
 /// Joins discovered agents in groups.
 async fn follow(agent: &Agent, found: &Receiver<ServiceEvent>, replay: bool) {
     let own = agent.handle.advertise_addr();
-    let mut seen = SortedSet::from_iter([own]);
+    let mut seen = BTreeSet::from_iter([own]);
     let mut waiting: Vec<String> = Vec::new();
     loop {
         let quiet = async {
@@ -135,6 +134,6 @@ fn address(service: &ResolvedService) -> Option<SocketAddr> {
             IpAddr::V6(ip) => !ip.is_unicast_link_local(),
         })
         .collect();
-    ips.shared_sort();
+    ips.sort();
     Some(SocketAddr::new(*ips.first()?, service.port))
 }

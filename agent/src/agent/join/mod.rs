@@ -10,10 +10,10 @@ mod evidence;
 mod failure;
 pub(crate) mod mdns;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use serf_core::sorted::SortedSet;
 use serf_tokio::{CallError, JoinError, Joined, SeedFailure};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -86,7 +86,7 @@ impl Joiner {
     pub(crate) async fn start(self: &Arc<Self>) -> Result<usize, String> {
         self.log_joining(&self.start_join);
         let mut attempts = JoinSet::new();
-        let mut awaited = SortedSet::new();
+        let mut awaited = BTreeSet::new();
         for index in 0..self.start_groups {
             let joiner = Arc::clone(self);
             attempts.spawn(async move { (index, joiner.attempt(index, Wait::All).await) });
@@ -94,7 +94,7 @@ impl Joiner {
                 awaited.insert(index);
             }
         }
-        let mut contacted = SortedSet::new();
+        let mut contacted = BTreeSet::new();
         let mut unreached = Vec::new();
         let mut errors = Vec::new();
         while let Some(Ok((index, outcome))) = attempts.join_next().await {

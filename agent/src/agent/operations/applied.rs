@@ -4,11 +4,11 @@
 //! version and its templates are up to date, or shortly before the round ends. Embedded nodes only
 //! acknowledge the query, and agents that do not know it are not asked.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::SortedMap;
 use serf_core::{Member, Name, Query, QueryParams, Status, Wire};
 use serf_tokio::{Answer, CallError, Handle, Stopped};
 use tokio::sync::{Semaphore, mpsc};
@@ -89,7 +89,7 @@ pub(in crate::agent) async fn wait(
 ) -> Result<DrainResponse, WaitError> {
     let deadline = Instant::now() + limit;
     let mut round_end = Instant::now();
-    let mut progress = SortedMap::new();
+    let mut progress = BTreeMap::new();
     loop {
         let mut pending = Vec::new();
         let mut unsupported = Vec::new();
@@ -147,7 +147,7 @@ async fn ask(
     audience: &Audience,
     pending: &[Name],
     params: QueryParams,
-    progress: &mut SortedMap<Name, Progress>,
+    progress: &mut BTreeMap<Name, Progress>,
 ) -> Result<(), CallError> {
     let version = Version::of(&handle.local().await?, handle).await?;
     let payload = serde_json::to_vec(&version).expect("plain data has a JSON form");

@@ -1,10 +1,10 @@
 //! Publishes the operator's tags and this agent's services, which share the node's metadata.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::sorted::SortedSet;
 use serf_core::tags::encode;
 use serf_core::{NodeState, Tags};
 use serf_tokio::files::{FileError, save_tags};
@@ -189,7 +189,7 @@ impl Announcer {
             return Err(ServiceError::Protocol);
         }
         let (services, mut warnings) = service::parse(json)?;
-        let ids: SortedSet<_> = services.iter().map(|it| it.instance.id.clone()).collect();
+        let ids: BTreeSet<_> = services.iter().map(|it| it.instance.id.clone()).collect();
         let own = self.tags.lock().await;
         let mut instances = self.instances();
         instances.retain(|it| !ids.contains(&it.id));

@@ -6,10 +6,9 @@
 mod bursts;
 mod client;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Event, MemberEvent, MemberEventKind, Name};
 use serf_tokio::Stopped;
 
@@ -28,7 +27,7 @@ struct Drained {
 
 /// Logs the drains of other members. It holds only those that have one.
 #[derive(Debug, Default)]
-pub(in crate::agent) struct Drains(Mutex<SortedMap<Name, Drained>>);
+pub(in crate::agent) struct Drains(Mutex<BTreeMap<Name, Drained>>);
 
 impl Drains {
     pub(in crate::agent) fn note(&self, local: &Name, event: &Event) {
@@ -100,7 +99,7 @@ async fn watch_cluster_keys(agent: &Agent) -> Result<(), Stopped> {
     loop {
         states.changed().await?;
         let current = states.cluster();
-        let mut by_writer: SortedMap<Option<&Name>, Vec<&str>> = SortedMap::new();
+        let mut by_writer: BTreeMap<Option<&Name>, Vec<&str>> = BTreeMap::new();
         for key in current.changed_since(&known) {
             let writer = current.value(key).map(|(writer, _)| writer);
             if current.get(key) != known.get(key) && writer != Some(agent.handle.name()) {

@@ -2,11 +2,10 @@
 //!
 //! It still has the older of those keys. When it returns, no member can tell them from new ones.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Cause, ClusterState, Event, MemberEvent, MemberEventKind, Name};
 use serf_tokio::Stopped;
 
@@ -35,7 +34,7 @@ struct Ledger {
     /// The total before recent deletions, with their time, oldest first.
     recent: VecDeque<(Instant, u64)>,
     /// The total when each member was last known to be in reach.
-    absent: SortedMap<Name, u64>,
+    absent: BTreeMap<Name, u64>,
 }
 
 impl Ledger {

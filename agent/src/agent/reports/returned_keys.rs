@@ -3,9 +3,9 @@
 //! They may have been deleted, and brought back by a member that was absent or has booted from an old image.
 //! Unlike `deletions`, this needs no memory of that member, so it also works after a restart.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use serf_core::sorted::{SharedSort, SortedSet};
 use serf_core::{ClusterState, StateValue};
 use serf_tokio::Stopped;
 use serf_tokio::files::Store;
@@ -21,7 +21,7 @@ const REMEMBERED: usize = ClusterState::REMEMBERED_DELETIONS;
 pub(crate) struct Known {
     state: Arc<ClusterState>,
     /// The keys whose deletions it remembers.
-    deleted: SortedSet<String>,
+    deleted: BTreeSet<String>,
 }
 
 impl Known {
@@ -59,7 +59,7 @@ impl Known {
         let mut new: Vec<_> = new
             .filter_map(|key| Some((*key, current.value(key)?.1)))
             .collect();
-        new.shared_sort_by_key(|(_, value)| value.version());
+        new.sort_by_key(|(_, value)| value.version());
         new.truncate(new.partition_point(|(_, value)| self.predates_deletions(value)));
         let returned = new.into_iter().map(|(key, _)| key.to_owned()).collect();
         for key in changed {

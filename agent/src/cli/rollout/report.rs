@@ -1,10 +1,10 @@
 //! Prints the progress and the result of `serf rollout`.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use serf_core::sorted::SortedMap;
 
 use crate::agent::operations::rollout::Step;
 use crate::cli::output::{Format, complain, say, say_json};
@@ -22,7 +22,7 @@ pub(super) struct Report {
     is_signed: bool,
     /// The hosts in the order of the plan, and when each reached its state.
     hosts: Vec<(RolloutHost, Instant)>,
-    indices: SortedMap<String, usize>,
+    indices: BTreeMap<String, usize>,
 }
 
 impl Report {
@@ -38,7 +38,7 @@ impl Report {
             format,
             is_signed,
             hosts: Vec::new(),
-            indices: SortedMap::new(),
+            indices: BTreeMap::new(),
         }
     }
 

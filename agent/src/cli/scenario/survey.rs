@@ -1,9 +1,9 @@
 //! Describes a cluster with the RPC commands that every agent has, including HashiCorp's.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serf_core::Wire;
-use serf_core::sorted::SortedMap;
 use serf_tokio::DEFAULT_PORT;
 use tokio::task::JoinSet;
 
@@ -35,7 +35,7 @@ pub(super) async fn describe(
         Some(_) => coordinates(client, &members)
             .await
             .map_err(failed("Error getting coordinates"))?,
-        None => SortedMap::new(),
+        None => BTreeMap::new(),
     };
     setup.is_encrypted |= stat(&stats, "serf", "encrypted") == Some("true");
     let local = stat(&stats, "agent", "name").unwrap_or_default();
@@ -73,9 +73,9 @@ fn release<'a>(stats: &'a Stats, member: &str) -> &'a str {
 async fn coordinates(
     client: Client,
     members: &[Member],
-) -> Result<SortedMap<String, Coordinate>, ClientError> {
+) -> Result<BTreeMap<String, Coordinate>, ClientError> {
     let client = Arc::new(client);
-    let mut found = SortedMap::new();
+    let mut found = BTreeMap::new();
     for chunk in members.chunks(PIPELINED) {
         let requests = chunk.iter().map(|member| {
             let client = Arc::clone(&client);

@@ -1,10 +1,9 @@
 //! The forms of `serf state` that write.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use serde_json::{Map, Value};
-use serf_core::sorted::SortedSet;
 use serf_core::{ClusterState, StateScope, StateWrites};
 use serf_tokio::files::{explain, json_text};
 
@@ -63,7 +62,7 @@ impl State {
         let client = self.remote.connect().await?;
         let scope = self.scope();
         let failed = failed_unless_known("Error reading state");
-        let mut keys = SortedSet::new();
+        let mut keys = BTreeSet::new();
         if scope != StateScope::Cluster {
             keys = own_keys(&client, prefix).await.map_err(&failed)?;
             keys.retain(|key| !is_internal(key));
@@ -198,7 +197,7 @@ async fn own_name(client: &Client) -> Result<String, ClientError> {
         .unwrap_or_default())
 }
 
-async fn own_keys(client: &Client, prefix: &str) -> Result<SortedSet<String>, ClientError> {
+async fn own_keys(client: &Client, prefix: &str) -> Result<BTreeSet<String>, ClientError> {
     let mut request = request(prefix);
     request.nodes = Some(vec![own_name(client).await?]);
     let entries = client.state(&request).await?;
@@ -211,7 +210,7 @@ async fn missing(
     scope: StateScope,
     keys: &[String],
 ) -> Result<Vec<String>, ClientError> {
-    let mut own = SortedSet::new();
+    let mut own = BTreeSet::new();
     let mut missing = Vec::new();
     if scope != StateScope::Cluster && !keys.is_empty() {
         own = own_keys(client, "").await?;

@@ -6,11 +6,11 @@ mod client;
 mod resolver;
 mod srv;
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use serf_core::sorted::SortedSet;
 use tokio::net::lookup_host;
 
 use crate::system::shell;
@@ -168,8 +168,8 @@ impl SeedGroup {
     }
 
     /// Resolves the addresses, and leaves out those whose lookup fails.
-    pub(crate) async fn resolve(&self, default_port: u16) -> SortedSet<SocketAddr> {
-        let mut resolved = SortedSet::new();
+    pub(crate) async fn resolve(&self, default_port: u16) -> BTreeSet<SocketAddr> {
+        let mut resolved = BTreeSet::new();
         for seed in self.addresses() {
             let address = without_node_name(&seed);
             let host = address.trim_matches(['[', ']']);

@@ -2,10 +2,10 @@
 
 mod network;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Config, Event, Tags, tags};
 use serf_tokio::{Events, Handle, Options};
 use tokio::sync::Mutex;
@@ -33,7 +33,7 @@ pub(crate) struct Demo {
     pub(crate) token: String,
     /// The address of the agent that shows them.
     agent: SocketAddr,
-    nodes: Mutex<SortedMap<&'static str, Node>>,
+    nodes: Mutex<BTreeMap<&'static str, Node>>,
     network: Arc<Network>,
 }
 
@@ -52,7 +52,7 @@ impl Demo {
     /// # Errors
     /// Returns a message for the operator.
     pub(crate) async fn start(agent: SocketAddr, token: String) -> Result<Self, String> {
-        let mut nodes = SortedMap::new();
+        let mut nodes = BTreeMap::new();
         let network = Arc::<Network>::default();
         for (name, zone, role, service) in NODES {
             let tags = tags::of([("zone", zone), ("role", role), service]);
@@ -117,7 +117,7 @@ impl Demo {
 }
 
 fn find<'n>(
-    nodes: &'n mut SortedMap<&'static str, Node>,
+    nodes: &'n mut BTreeMap<&'static str, Node>,
     name: &str,
 ) -> Result<&'n mut Node, String> {
     let known = || NODES.map(|(name, ..)| name).join(", ");

@@ -1,11 +1,11 @@
 //! The demo's network, in which the zones `a` and `b` can lose each other's datagrams.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use serf_core::sorted::SortedMap;
 use serf_tokio::Transport;
 use tokio::net::TcpStream;
 
@@ -14,7 +14,7 @@ use crate::system::sync::lock;
 #[derive(Debug, Default)]
 pub(super) struct Network {
     is_partitioned: AtomicBool,
-    zones: Mutex<SortedMap<SocketAddr, &'static str>>,
+    zones: Mutex<BTreeMap<SocketAddr, &'static str>>,
 }
 
 impl Network {

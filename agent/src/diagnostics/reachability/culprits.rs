@@ -3,8 +3,9 @@
 //! A bad link also gives its peers symptoms, though weaker ones. A member is named only if it stands out from the
 //! typical member by more than chance, and by more than the members that are already named can cause.
 
+use std::collections::BTreeMap;
+
 use serf_core::Name;
-use serf_core::sorted::{SharedSort, SortedMap};
 
 use super::symptoms::{Pace, Symptoms};
 
@@ -67,7 +68,7 @@ pub(crate) struct Culprits {
 impl Culprits {
     /// `live` counts the live members, and `has_mute` says whether one of them cannot publish symptoms.
     pub(crate) fn among(
-        symptoms: &SortedMap<Name, Symptoms>,
+        symptoms: &BTreeMap<Name, Symptoms>,
         live: usize,
         has_mute: bool,
         pace: Pace,
@@ -100,14 +101,14 @@ impl Culprits {
     /// Returns the members that are not named yet with their values, highest first, and the median of all members.
     fn ranked<'s>(
         &self,
-        symptoms: &'s SortedMap<Name, Symptoms>,
+        symptoms: &'s BTreeMap<Name, Symptoms>,
         live: usize,
         value: impl Fn(&Symptoms) -> f64,
     ) -> (Vec<(&'s Name, f64)>, f64) {
         let is_named = |name: &Name| self.named.iter().any(|it| it.member == *name);
         let others = symptoms.iter().filter(|(name, _)| !is_named(name));
         let mut ranked = Vec::from_iter(others.map(|(name, it)| (name, value(it))));
-        ranked.shared_sort_by(|one, other| other.1.total_cmp(&one.1));
+        ranked.sort_by(|one, other| other.1.total_cmp(&one.1));
         // The number of publishers is limited. At that limit, members that publish nothing may be almost as bad as
         // the last publisher.
         let bound = ranked.last().filter(|_| symptoms.len() >= MAX_PUBLISHERS);
@@ -116,7 +117,7 @@ impl Culprits {
         (ranked, median)
     }
 
-    fn find_slow(&mut self, symptoms: &SortedMap<Name, Symptoms>, live: usize, pace: Pace) {
+    fn find_slow(&mut self, symptoms: &BTreeMap<Name, Symptoms>, live: usize, pace: Pace) {
         let (ranked, median) = self.ranked(symptoms, live, |it| it.round_trip_ms.into());
         for (member, millis) in ranked {
             if millis < pace.slow().as_secs_f64() * 1000.0 {
@@ -136,7 +137,7 @@ impl Culprits {
         }
     }
 
-    fn find_lossy(&mut self, symptoms: &SortedMap<Name, Symptoms>, live: usize, has_mute: bool) {
+    fn find_lossy(&mut self, symptoms: &BTreeMap<Name, Symptoms>, live: usize, has_mute: bool) {
         let (ranked, median) = self.ranked(symptoms, live, Symptoms::missed_share);
         let typical = median.max(NORMAL_SHARE);
         let peers = live.saturating_sub(1).max(1) as f64;

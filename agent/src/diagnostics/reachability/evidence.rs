@@ -1,9 +1,9 @@
 //! All that a survey has found: who has answered, and which paths between them are broken.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use serf_core::sorted::{SharedSort, SortedMap};
 use serf_core::{Name, Tags};
 
 use super::culprits::Culprits;
@@ -17,7 +17,7 @@ pub(crate) const LASTING: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub(crate) struct LocalView {
     /// The members that it has lost and that nothing has replaced, with the time since their failure.
-    pub(crate) lost: SortedMap<Name, Duration>,
+    pub(crate) lost: BTreeMap<Name, Duration>,
     /// Sentences about problems that no report shows.
     pub(crate) problems: Vec<String>,
     /// Sentences about problems of its own that cause others.
@@ -89,15 +89,15 @@ pub(super) struct Evidence {
 impl Evidence {
     pub(super) fn new(
         mut peers: Vec<Peer>,
-        reports: &SortedMap<Name, Report>,
+        reports: &BTreeMap<Name, Report>,
         local: LocalView,
     ) -> Self {
-        peers.shared_sort_by(|one, other| one.name.cmp(&other.name));
+        peers.sort_by(|one, other| one.name.cmp(&other.name));
         let outsiders = keys::outsiders(reports);
         let has_other_keys =
             Vec::from_iter(peers.iter().map(|it| outsiders.contains(it.name.as_str())));
         let is_culprit = Vec::from_iter(peers.iter().map(|it| local.culprits.includes(&it.name)));
-        let indices: SortedMap<&str, usize> = peers
+        let indices: BTreeMap<&str, usize> = peers
             .iter()
             .enumerate()
             .filter(|(_, peer)| peer.is_reached())

@@ -3,11 +3,10 @@
 //! Members probe each other in turn over a model of the network. Their meters, the attribution and the sentences are
 //! those of the product.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use fastrand::Rng;
-
-use serf_core::sorted::{SortedMap, SortedSet};
 
 use super::evidence::{Contact, Evidence, LocalView};
 use super::report::{BrokenPath, Report, Udp};
@@ -167,8 +166,8 @@ impl World {
 
     fn explain(&mut self) -> ReachabilityResponse {
         let mut peers = cluster(self.size, 3);
-        let mut symptoms = SortedMap::new();
-        let mut reports = SortedMap::new();
+        let mut symptoms = BTreeMap::new();
+        let mut reports = BTreeMap::new();
         for (member, peer) in peers.iter_mut().enumerate() {
             // Without these, a pair of members could be described by a subnet.
             peer.ip = Some([10, 0, 0, 1].into());
@@ -224,7 +223,7 @@ fn the_explanation_of_random_faults_is_true() {
             unclear += usize::from(!is_named);
         }
         // Nothing else is blamed.
-        let guilty = SortedSet::from_iter(faults.iter().filter_map(|it| Some(name(it.truth()?.0))));
+        let guilty = BTreeSet::from_iter(faults.iter().filter_map(|it| Some(name(it.truth()?.0))));
         for trouble in response
             .troubles
             .iter()
@@ -265,7 +264,7 @@ fn a_member_behind_a_filter_is_not_called_lossy() {
         missed: 39,
         ..Symptoms::default()
     };
-    let culprits = Culprits::among(&SortedMap::from_iter([(name(0), filtered)]), 6, false, PACE);
+    let culprits = Culprits::among(&BTreeMap::from_iter([(name(0), filtered)]), 6, false, PACE);
     assert_eq!(culprits, Culprits::default());
 }
 

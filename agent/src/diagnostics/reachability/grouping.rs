@@ -5,9 +5,8 @@
 //! are involved. If none fits, the groups are the sides of the fault itself.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-
-use serf_core::sorted::{SharedSort, SortedMap, SortedSet};
 
 use super::evidence::{Evidence, Path, Peer};
 use crate::text;
@@ -78,7 +77,7 @@ pub(super) struct Grouping {
 pub(super) struct Block {
     pub(super) paths: Vec<Path>,
     /// The members at either end. Within one group, each path has one end in each.
-    pub(super) ends: [SortedSet<usize>; 2],
+    pub(super) ends: [BTreeSet<usize>; 2],
 }
 
 impl Grouping {
@@ -121,7 +120,7 @@ impl Grouping {
         value: impl Fn(usize) -> V,
         label: impl Fn(&V, &[usize]) -> String,
     ) -> Self {
-        let mut by_value: SortedMap<V, Vec<usize>> = SortedMap::new();
+        let mut by_value: BTreeMap<V, Vec<usize>> = BTreeMap::new();
         for member in 0..peers.len() {
             by_value.entry(value(member)).or_default().push(member);
         }
@@ -178,11 +177,11 @@ impl Grouping {
     }
 
     /// Returns the broken paths by their pair of groups, with the lower group first.
-    pub(super) fn blocks(&self, evidence: &Evidence) -> SortedMap<[usize; 2], Block> {
-        let mut blocks: SortedMap<[usize; 2], Block> = SortedMap::new();
+    pub(super) fn blocks(&self, evidence: &Evidence) -> BTreeMap<[usize; 2], Block> {
+        let mut blocks: BTreeMap<[usize; 2], Block> = BTreeMap::new();
         for path in &evidence.paths {
             let mut ends = [path.from, path.to];
-            ends.shared_sort_by_key(|&member| (self.group_of[member], member));
+            ends.sort_by_key(|&member| (self.group_of[member], member));
             let groups = ends.map(|member| self.group_of[member]);
             let block = blocks.entry(groups).or_default();
             block.paths.push(*path);
@@ -279,16 +278,16 @@ fn is_location(key: &str) -> bool {
 
 /// Returns the keys to try, locations first. Those that announce services are none.
 fn tag_keys(peers: &[Peer]) -> impl Iterator<Item = &str> {
-    let mut counts: SortedMap<&str, usize> = SortedMap::new();
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for key in peers.iter().flat_map(|peer| peer.tags.keys()) {
         if !key.starts_with("svc:") {
             *counts.entry(key).or_default() += 1;
         }
     }
     let mut keys = Vec::from_iter(counts);
-    keys.shared_sort_by_key(|(_, count)| Reverse(*count));
+    keys.sort_by_key(|(_, count)| Reverse(*count));
     keys.truncate(MAX_TAGS);
-    keys.shared_sort_by_key(|(key, _)| !is_location(key));
+    keys.sort_by_key(|(key, _)| !is_location(key));
     keys.into_iter().map(|(key, _)| key)
 }
 
@@ -314,7 +313,7 @@ fn sides(evidence: &Evidence) -> Vec<Option<(usize, bool)>> {
         neighbours[path.to].push(path.from);
     }
     let mut sides = vec![None; neighbours.len()];
-    let mut without_sides = SortedSet::new();
+    let mut without_sides = BTreeSet::new();
     for first in 0..neighbours.len() {
         if sides[first].is_some() || neighbours[first].is_empty() {
             continue;

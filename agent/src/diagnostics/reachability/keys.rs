@@ -1,8 +1,9 @@
 //! Which members have other gossip keys than the rest. To a probe, that looks like a broken path or a crash.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serf_core::Name;
 use serf_core::keyring::Keyring;
-use serf_core::sorted::{SortedMap, SortedSet};
 use ssh_key::HashAlg;
 
 use super::report::Report;
@@ -23,9 +24,9 @@ pub(super) fn fingerprints(keyring: &Keyring) -> Vec<u16> {
 
 /// Returns the members that lack the most common primary key, or use one that most others lack. For a member without a
 /// report, the others' reports say that.
-pub(super) fn outsiders(reports: &SortedMap<Name, Report>) -> SortedSet<&str> {
-    let mut used: SortedMap<u16, usize> = SortedMap::new();
-    let mut installed: SortedMap<u16, usize> = SortedMap::new();
+pub(super) fn outsiders(reports: &BTreeMap<Name, Report>) -> BTreeSet<&str> {
+    let mut used: BTreeMap<u16, usize> = BTreeMap::new();
+    let mut installed: BTreeMap<u16, usize> = BTreeMap::new();
     for report in reports.values() {
         for (index, &key) in report.keys.iter().enumerate() {
             *installed.entry(key).or_default() += 1;
@@ -42,7 +43,7 @@ pub(super) fn outsiders(reports: &SortedMap<Name, Report>) -> SortedSet<&str> {
         }
         _ => false,
     };
-    let mut outsiders = SortedSet::new();
+    let mut outsiders = BTreeSet::new();
     for (member, report) in reports {
         if is_outsider(report) {
             outsiders.insert(member.as_str());

@@ -3,9 +3,9 @@
 //! This finds the members that publish no symptoms, such as embedded nodes and older agents. A report alone proves
 //! little: it can stem from one late answer, and a node that is slow itself finds all of its peers late.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Member, Name, Reachability};
 
 use super::symptoms::{Pace, Reading, Symptoms, millis};
@@ -31,14 +31,14 @@ struct Streak {
 #[derive(Debug)]
 pub(crate) struct LatePeers {
     pace: Pace,
-    streaks: SortedMap<Name, Streak>,
+    streaks: BTreeMap<Name, Streak>,
 }
 
 impl LatePeers {
     pub(crate) const fn new(pace: Pace) -> Self {
         Self {
             pace,
-            streaks: SortedMap::new(),
+            streaks: BTreeMap::new(),
         }
     }
 
@@ -74,7 +74,7 @@ impl LatePeers {
     }
 
     /// Adds the round trips of the slow peers to what members have published, as if each had measured its own.
-    pub(crate) fn add_to(&self, symptoms: &mut SortedMap<Name, Symptoms>, now: Duration) {
+    pub(crate) fn add_to(&self, symptoms: &mut BTreeMap<Name, Symptoms>, now: Duration) {
         for (peer, streak) in &self.streaks {
             let intervals = if streak.is_confirmed {
                 CONFIRMED_AFTER
@@ -107,7 +107,8 @@ fn late_round_trip(report: &Reachability, peer: &Member) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
 
-    use serf_core::sorted::SortedSet;
+    use std::collections::BTreeSet;
+
     use serf_sim::{Latency, Link, World};
 
     use super::*;
@@ -139,7 +140,7 @@ mod tests {
     /// Returns the members that node 0 calls slow at any time in the next minute. No member publishes symptoms.
     fn called_slow(world: &mut World) -> Vec<Name> {
         let mut late = LatePeers::new(PACE);
-        let mut called = SortedSet::new();
+        let mut called = BTreeSet::new();
         for second in (2..=60).step_by(2) {
             let before = *world.node(0).unwrap().counters();
             world.run_for(2 * PACE.interval).unwrap();
@@ -151,7 +152,7 @@ mod tests {
             let peers = Vec::from_iter(node.members().filter(|it| it.name() != world.name(0)));
             let now = Duration::from_secs(second);
             late.record(&reading, &node.reachability(), peers.iter(), now);
-            let mut symptoms = SortedMap::new();
+            let mut symptoms = BTreeMap::new();
             late.add_to(&mut symptoms, now);
             let culprits = Culprits::among(&symptoms, SIZE, true, PACE);
             assert_eq!(culprits.unclear, []);
@@ -199,7 +200,7 @@ mod tests {
         for second in (0..40).step_by(2) {
             let now = Duration::from_secs(second);
             late.record(&reading, &report, peers.iter(), now);
-            let mut symptoms = SortedMap::new();
+            let mut symptoms = BTreeMap::new();
             late.add_to(&mut symptoms, now);
             named_at.extend((!symptoms.is_empty()).then_some(second));
         }

@@ -1,8 +1,7 @@
 //! The matrix of groups. Its size does not depend on that of the cluster.
 
 use std::cmp::Reverse;
-
-use serf_core::sorted::{SharedSort, SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::evidence::{Contact, Evidence, Path};
 use super::grouping::Grouping;
@@ -43,7 +42,7 @@ pub(super) fn rows(evidence: &Evidence, grouping: &Grouping) -> Vec<Reachability
         row.reached += usize::from(peer.is_reached());
         row.has_report |= peer.contact == Contact::Reported;
     }
-    let mut paths: SortedMap<[usize; 2], Vec<Path>> = SortedMap::new();
+    let mut paths: BTreeMap<[usize; 2], Vec<Path>> = BTreeMap::new();
     for path in &evidence.paths {
         let ends = [path.from, path.to].map(row_of);
         paths.entry(ends).or_default().push(*path);
@@ -81,9 +80,9 @@ fn shown_groups(evidence: &Evidence, grouping: &Grouping) -> Vec<usize> {
         for end in evidence.paths.iter().flat_map(|path| [path.from, path.to]) {
             faults[grouping.group_of[end]] += 1;
         }
-        shown.shared_sort_by_key(|&group| Reverse(faults[group]));
+        shown.sort_by_key(|&group| Reverse(faults[group]));
         shown.truncate(MAX_ROWS - 1);
-        shown.shared_sort();
+        shown.sort();
     }
     shown
 }
@@ -95,8 +94,8 @@ fn cell(row: &Row, column: &Row, broken: &[Path]) -> ReachabilityCell {
             (true, false) => path_state::NO_UDP,
             (false, _) => path_state::NO_TCP,
         };
-        let sources: SortedSet<_> = broken.iter().map(|path| path.from).collect();
-        let targets: SortedSet<_> = broken.iter().map(|path| path.to).collect();
+        let sources: BTreeSet<_> = broken.iter().map(|path| path.from).collect();
+        let targets: BTreeSet<_> = broken.iter().map(|path| path.to).collect();
         let is_whole = sources.len() == row.reached && targets.len() == column.reached;
         (state, !is_whole)
     } else if !row.has_report {

@@ -1,11 +1,11 @@
 //! Keeps track of one member's broken paths, and reports them to the agents that ask.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use serf_core::sorted::{SharedSort, SortedMap};
 use serf_core::{Event, Member, MemberEventKind, Name, PeerPath, Query, Status};
 use serf_tokio::{Handle, Stopped};
 use tokio::net::TcpStream;
@@ -56,7 +56,7 @@ pub(crate) struct Reporter {
     node: Handle,
     tcp: Mutex<TcpPaths>,
     /// When each member last sent something that could not be decrypted.
-    undecryptable: Mutex<SortedMap<Name, Instant>>,
+    undecryptable: Mutex<BTreeMap<Name, Instant>>,
     /// Held during a round of connections.
     dialling: tokio::sync::Mutex<()>,
     responders: Semaphore,
@@ -164,7 +164,7 @@ impl Reporter {
 
     /// Returns a sample of the broken paths, with those to live peers first.
     pub(super) async fn report(&self, members: &[Member]) -> Result<Report, Stopped> {
-        let mut broken: SortedMap<Name, BrokenPath> = SortedMap::new();
+        let mut broken: BTreeMap<Name, BrokenPath> = BTreeMap::new();
         for detour in self.node.reachability().await?.detours {
             let udp = match detour.path {
                 PeerPath::Relay(relay) => Udp::Via(relay.to_string()),
@@ -188,7 +188,7 @@ impl Reporter {
         fastrand::shuffle(&mut paths);
         // Detours that are known to lack TCP come first. Only a few have been dialled, so a random sample would
         // miss them.
-        paths.shared_sort_by_key(|path| match (&path.udp, path.lacks_tcp) {
+        paths.sort_by_key(|path| match (&path.udp, path.lacks_tcp) {
             (Udp::Via(_), true) => 0,
             (Udp::Failed, _) => 2,
             _ => 1,
@@ -225,9 +225,9 @@ impl Reporter {
 
     /// Returns the peers that should accept a connection, and their addresses. Those with a detour come
     /// first, and the order is otherwise random.
-    async fn candidates(&self) -> Result<(Vec<Name>, SortedMap<Name, SocketAddr>), Stopped> {
+    async fn candidates(&self) -> Result<(Vec<Name>, BTreeMap<Name, SocketAddr>), Stopped> {
         let detours = self.node.reachability().await?.detours;
-        let mut addrs = SortedMap::new();
+        let mut addrs = BTreeMap::new();
         for member in self.node.members().await? {
             let is_well = member.status() == Status::Alive && !member.suspected();
             if is_well && member.name() != self.node.name() && is_recent_release(&member) {

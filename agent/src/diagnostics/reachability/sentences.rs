@@ -1,10 +1,10 @@
 //! Puts the evidence into words.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serf_core::sorted::{SharedSort, SortedMap, SortedSet};
 
 use super::causes;
 use super::evidence::{Contact, Evidence, Path, Peer};
@@ -141,7 +141,7 @@ impl Writer<'_> {
     /// most such groups comes first, so one rack that is cut off from fifty is one sentence.
     fn broken_paths(&self) -> Vec<String> {
         let mut blocks: Vec<_> = self.grouping.blocks(self.evidence).into_iter().collect();
-        blocks.shared_sort_by_key(|(_, block)| Reverse(block.paths.len()));
+        blocks.sort_by_key(|(_, block)| Reverse(block.paths.len()));
         let mut sentences = Vec::new();
         while sentences.len() < MAX_FINDINGS
             && let Some(([one, other], largest)) = blocks.first()
@@ -196,7 +196,7 @@ impl Writer<'_> {
         group: usize,
         groups: [usize; 2],
         block: &'b Block,
-    ) -> Option<&'b SortedSet<usize>> {
+    ) -> Option<&'b BTreeSet<usize>> {
         let members = &block.ends[usize::from(groups[1] == group)];
         (2 * members.len() <= self.grouping.groups[group].reached).then_some(members)
     }
@@ -224,7 +224,7 @@ impl Writer<'_> {
     }
 
     fn within(&self, block: &Block) -> String {
-        let members = SortedSet::from_iter(block.ends.iter().flatten().copied());
+        let members = BTreeSet::from_iter(block.ends.iter().flatten().copied());
         let members = Vec::from_iter(members);
         let subject = match distinct_pairs(&block.paths) {
             1 => "A path".to_owned(),
@@ -248,8 +248,8 @@ impl Writer<'_> {
 
     fn consequence(&self, paths: &[Path]) -> String {
         let streams = paths.iter().filter(|path| path.udp == Udp::Stream);
-        let streams: SortedSet<_> = streams.map(|path| (path.from, path.to)).collect();
-        let mut relays = SortedSet::new();
+        let streams: BTreeSet<_> = streams.map(|path| (path.from, path.to)).collect();
+        let mut relays = BTreeSet::new();
         for path in paths {
             // If either leg takes a stream, that is the way around the fault, and not the relay.
             if let Udp::Via(Some(relay)) = path.udp
@@ -281,9 +281,9 @@ impl Writer<'_> {
 
     /// Names the groups of the relays, or the relays themselves if a group would not tell them apart from
     /// the members that need them.
-    fn relays(&self, relays: &SortedSet<usize>, paths: &[Path]) -> String {
+    fn relays(&self, relays: &BTreeSet<usize>, paths: &[Path]) -> String {
         let group_of = &self.grouping.group_of;
-        let groups: SortedSet<_> = relays.iter().map(|&relay| group_of[relay]).collect();
+        let groups: BTreeSet<_> = relays.iter().map(|&relay| group_of[relay]).collect();
         let mut ends = paths.iter().flat_map(|path| [path.from, path.to]);
         if self.grouping.key.is_empty() || ends.any(|end| groups.contains(&group_of[end])) {
             names(
@@ -320,7 +320,7 @@ pub(super) fn describe(evidence: &Evidence, grouping: &Grouping, members: &[usiz
     if grouping.key.is_empty() || members.len() == 1 {
         return names(peers, members);
     }
-    let mut by_group: SortedMap<usize, Vec<&Peer>> = SortedMap::new();
+    let mut by_group: BTreeMap<usize, Vec<&Peer>> = BTreeMap::new();
     for &member in members {
         let group = grouping.group_of[member];
         by_group.entry(group).or_default().push(&peers[member]);
@@ -361,7 +361,7 @@ pub(super) fn describe(evidence: &Evidence, grouping: &Grouping, members: &[usiz
 
 fn distinct_pairs(paths: &[Path]) -> usize {
     let pair = |path: &Path| (path.from.min(path.to), path.from.max(path.to));
-    paths.iter().map(pair).collect::<SortedSet<_>>().len()
+    paths.iter().map(pair).collect::<BTreeSet<_>>().len()
 }
 
 /// Returns whether paths lack UDP, and whether they lack TCP. A protocol that few of the reporting members
@@ -371,7 +371,7 @@ pub(super) fn lacking(paths: &[Path]) -> (bool, bool) {
         let matching = paths.iter().filter(|path| lacks(path));
         matching
             .map(|path| path.from)
-            .collect::<SortedSet<_>>()
+            .collect::<BTreeSet<_>>()
             .len()
     };
     let udp = reporters(Path::lacks_udp);

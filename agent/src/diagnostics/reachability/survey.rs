@@ -1,9 +1,9 @@
 //! Asks all members for their reports.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Member, Name, QueryParams, Status, Tags};
 use serf_tokio::{Answer, CallError, Handle, Stopped};
 
@@ -31,8 +31,8 @@ pub(crate) enum Effort {
 #[derive(Debug, Default)]
 struct Answers {
     /// The members that have not even acknowledged the query.
-    silent: SortedSet<Name>,
-    reports: SortedMap<Name, Report>,
+    silent: BTreeSet<Name>,
+    reports: BTreeMap<Name, Report>,
 }
 
 /// Asks the cluster what is broken. `local` is awaited once the answers are in.
@@ -81,7 +81,7 @@ async fn ask(node: &Handle, live: &[Member], effort: Effort) -> Result<Answers, 
     let mut stream = node.query(QUERY_NAME, payload, params).await?;
     let mut answers = Answers {
         silent: live.iter().map(|member| member.name().clone()).collect(),
-        reports: SortedMap::new(),
+        reports: BTreeMap::new(),
     };
     while let Some(answer) = stream.next().await {
         match answer {
@@ -102,7 +102,7 @@ async fn ask(node: &Handle, live: &[Member], effort: Effort) -> Result<Answers, 
 
 /// Returns the members that have not left, and those that are lost and have been reaped.
 fn peers(members: &[Member], answers: &Answers, local: &LocalView) -> Vec<Peer> {
-    let mut reaped: SortedSet<&Name> = local.lost.keys().collect();
+    let mut reaped: BTreeSet<&Name> = local.lost.keys().collect();
     let mut peers = Vec::new();
     for member in members {
         let name = member.name();

@@ -3,12 +3,11 @@
 //! A member takes part in every exchange of its own, and in few of any other member's. So its own probes show a bad
 //! link far more clearly than its peers' do, and they cost nothing more.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serf_core::Counters;
-use serf_core::sorted::{SharedSort, SortedMap};
 
 /// How far back the meter looks, and how recent a symptom must be, in probe intervals.
 const WINDOW: u32 = 120;
@@ -192,7 +191,7 @@ impl Meter {
     /// Returns whether the unexplained misses add up to at least a half in enough periods, one of which is recent.
     fn has_lasting_loss(&self, now: Duration) -> bool {
         let period = (self.pace.interval * PERIOD).as_nanos().max(1);
-        let mut sums: SortedMap<u128, f64> = SortedMap::new();
+        let mut sums: BTreeMap<u128, f64> = BTreeMap::new();
         for sample in &self.samples {
             let index = (now - sample.at).as_nanos() / period;
             *sums.entry(index).or_default() += sample.excess();
@@ -215,7 +214,7 @@ impl Meter {
         let samples = self.samples.iter();
         let recent = samples.filter(|it| now - it.at <= self.pace.interval * RECENT * 2);
         let mut times = Vec::from_iter(recent.filter_map(|it| it.round_trip));
-        times.shared_sort();
+        times.sort();
         // The lower quartile is high only if most probes are slow, which tells a slow member from one with a few
         // slow peers.
         let quartile = *times.get(times.len() / 4)?;

@@ -3,10 +3,10 @@
 //! Members that have joined can go for hours without a connection. A firewall that drops TCP would
 //! otherwise show only at the next restart, as a join that fails.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serf_core::Name;
-use serf_core::sorted::SortedMap;
 
 /// The failing peers that are remembered. Each round dials all of them.
 const MAX_FAILING: usize = 32;
@@ -20,14 +20,14 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(super) struct TcpPaths {
     /// Since when each peer has accepted no connection.
-    failing: SortedMap<Name, Instant>,
+    failing: BTreeMap<Name, Instant>,
     last_round: Instant,
 }
 
 impl TcpPaths {
     pub(super) const fn new(now: Instant) -> Self {
         Self {
-            failing: SortedMap::new(),
+            failing: BTreeMap::new(),
             last_round: now,
         }
     }

@@ -1,9 +1,9 @@
 //! Shapes of partition, from the members' reports to the sentences and the matrix.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Name, tags};
 
 use super::evidence::{Contact, Evidence, LocalView, Peer};
@@ -36,7 +36,7 @@ fn explain(
     fault: impl Fn(usize, usize) -> Option<(Udp<usize>, bool)>,
 ) -> ReachabilityResponse {
     let mut random = fastrand::Rng::with_seed(1);
-    let mut reports = SortedMap::new();
+    let mut reports = BTreeMap::new();
     let mut local = LocalView::default();
     for (from, peer) in peers.iter().enumerate() {
         if peer.contact == Contact::Failed {
@@ -173,7 +173,7 @@ fn a_relay_beyond_a_stream_is_not_named_as_the_way_around() {
         lacks_tcp: false,
         seconds: 0,
     }));
-    let reports = SortedMap::from_iter([(
+    let reports = BTreeMap::from_iter([(
         name(0),
         Report {
             paths,
@@ -295,7 +295,7 @@ fn any_reports_are_explained_in_a_few_lines_without_control_characters() {
             let ends = (random.usize(0..size), random.usize(0..size));
             (ends, (routes[random.usize(0..4)], random.bool()))
         }));
-        let faults = SortedMap::from_iter(faults);
+        let faults = BTreeMap::from_iter(faults);
         let response = explain(peers, |low, high| faults.get(&(low, high)).copied());
         let lines = [matrix(&response), response.problems].concat();
         assert!(lines.len() <= 21, "{lines:?}");

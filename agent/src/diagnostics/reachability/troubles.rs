@@ -1,6 +1,6 @@
 //! Lists the members that have a problem of their own, for a page to show first.
 
-use serf_core::sorted::SortedSet;
+use std::collections::BTreeSet;
 
 use super::evidence::{Contact, Evidence};
 use crate::rpc::protocol::MemberTrouble;
@@ -9,7 +9,7 @@ use crate::rpc::protocol::MemberTrouble;
 const MAX_LISTED: usize = 100;
 
 pub(super) fn list(evidence: &Evidence) -> Vec<MemberTrouble> {
-    let mut listed = SortedSet::new();
+    let mut listed = BTreeSet::new();
     let mut troubles = Vec::new();
     let mut add = |member: &str, cause: &str, detail: &str| {
         if troubles.len() < MAX_LISTED && listed.insert(member.to_owned()) {
@@ -30,7 +30,7 @@ pub(super) fn list(evidence: &Evidence) -> Vec<MemberTrouble> {
     for name in &evidence.local.unstable {
         add(name, "unstable", "it keeps missing probes, or failing");
     }
-    let mut unreached = vec![SortedSet::new(); evidence.peers.len()];
+    let mut unreached = vec![BTreeSet::new(); evidence.peers.len()];
     for path in &evidence.paths {
         unreached[path.from].insert(path.to);
         unreached[path.to].insert(path.from);

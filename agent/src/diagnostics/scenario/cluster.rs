@@ -1,8 +1,8 @@
 //! Describes the members of a running cluster, and lists what is not known about them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use serf_core::sorted::{SharedSort, SortedMap, SortedSet};
 use serf_core::{Name, Status, Wires, tags};
 
 use super::file::{File, Member, Position, Seeds};
@@ -90,14 +90,14 @@ pub(crate) fn of_cluster(
 impl Cluster {
     /// Removes the members that are not simulated, and orders the rest by name.
     fn keep_live_members(&mut self, omitted: &mut Vec<String>) {
-        self.members.shared_sort_by(|a, b| a.name().cmp(b.name()));
+        self.members.sort_by(|a, b| a.name().cmp(b.name()));
         let is_absent = |it: &mut Observed| it.member.status != Status::Alive.as_str();
         let absent = self.members.extract_if(.., is_absent);
         let absent = absent.map(|it| format!("{} ({})", it.name(), it.member.status));
         omitted.extend(naming("Members that are not alive", absent));
 
         // HashiCorp's agents accept any bytes as a name, which as text may be too long or collide.
-        let mut seen = SortedSet::new();
+        let mut seen = BTreeSet::new();
         let is_unusable = |it: &mut Observed| {
             Name::new(it.name()).is_err() || !seen.insert(it.member.name.clone())
         };
@@ -110,9 +110,9 @@ impl Cluster {
 
     fn describe_members(&self, setup: &Setup, omitted: &mut Vec<String>) -> Vec<Member> {
         let mut members = Vec::with_capacity(self.members.len());
-        let mut masked = SortedSet::new();
+        let mut masked = BTreeSet::new();
         let mut oversized = Vec::new();
-        let mut services = SortedSet::new();
+        let mut services = BTreeSet::new();
         for observed in &self.members {
             let mut tags = observed.member.tags.clone();
             if tags::encode(&tags).is_err() {
@@ -150,8 +150,8 @@ impl Cluster {
     }
 
     /// Returns the members at the seeds' addresses.
-    fn seed_names(&self, omitted: &mut Vec<String>) -> SortedSet<String> {
-        let mut by_addr = SortedMap::new();
+    fn seed_names(&self, omitted: &mut Vec<String>) -> BTreeSet<String> {
+        let mut by_addr = BTreeMap::new();
         for Observed { member, .. } in &self.members {
             by_addr.extend(
                 member
@@ -159,7 +159,7 @@ impl Cluster {
                     .map(|ip| (SocketAddr::new(ip, member.port), &member.name)),
             );
         }
-        let mut names = SortedSet::new();
+        let mut names = BTreeSet::new();
         let mut unmatched = Vec::new();
         for seed in &self.seeds {
             let found: Vec<_> = seed

@@ -1,6 +1,7 @@
 //! Writes a scenario as TOML. Names and tags are remote input, so each is escaped for its place.
 
-use serf_core::sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use serf_core::{Coordinate, Tags, Versions};
 
 use super::{Setup, settings};
@@ -34,7 +35,7 @@ pub(super) struct Member {
 
 /// The members that are seeds.
 pub(super) enum Seeds {
-    Named(SortedSet<String>),
+    Named(BTreeSet<String>),
     First(usize),
 }
 

@@ -1,7 +1,8 @@
 //! Recognises tags that may hold a secret. A scenario is meant to be passed on.
 
+use std::collections::BTreeSet;
+
 use serf_core::Tags;
-use serf_core::sorted::SortedSet;
 
 use super::naming;
 use crate::cluster::catalogue::Instance;
@@ -23,8 +24,8 @@ const ENDINGS: &[&str] = &[
 
 /// Replaces the values that look like secrets, and returns their keys. The length stays, because it
 /// affects traffic.
-pub(super) fn mask(tags: &mut Tags) -> SortedSet<String> {
-    let mut masked = SortedSet::new();
+pub(super) fn mask(tags: &mut Tags) -> BTreeSet<String> {
+    let mut masked = BTreeSet::new();
     for (key, value) in tags {
         let is_service = Instance::from_tag(key, value).is_some();
         if !is_service && (names_secret(key) || holds_secret(value)) {
@@ -36,7 +37,7 @@ pub(super) fn mask(tags: &mut Tags) -> SortedSet<String> {
 }
 
 /// Returns the line of the omissions for the keys that [`mask`] has returned.
-pub(super) fn omission(masked: &SortedSet<String>) -> Option<String> {
+pub(super) fn omission(masked: &BTreeSet<String>) -> Option<String> {
     naming(
         "The values of tags that look like secrets, which are replaced by x",
         masked,

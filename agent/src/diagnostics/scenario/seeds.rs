@@ -1,9 +1,9 @@
 //! Finds the addresses of an agent's seeds, by which they are matched to members.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use serf_core::sorted::{SharedSort, SortedSet};
 use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -30,13 +30,13 @@ pub(crate) async fn resolve_seeds(
     default_port: u16,
 ) -> Vec<Seed> {
     let fixed = setup.seeds.iter().filter(|seed| !is_source(seed));
-    let all: SortedSet<String> = fixed.cloned().chain(found).collect();
+    let all: BTreeSet<String> = fixed.cloned().chain(found).collect();
     let lookups = all.into_iter().map(|written| async move {
         let addrs = resolve(&written, default_port).await.unwrap_or_default();
         Seed { written, addrs }
     });
     let mut seeds = JoinSet::from_iter(lookups).join_all().await;
-    seeds.shared_sort_by(|a, b| a.written.cmp(&b.written));
+    seeds.sort_by(|a, b| a.written.cmp(&b.written));
     seeds
 }
 

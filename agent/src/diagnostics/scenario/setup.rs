@@ -1,8 +1,8 @@
 //! The part of an agent's configuration that a scenario needs. It holds no key or token.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serf_core::sorted::{SharedSort, SortedSet};
 use serf_core::{Config, Params, Tags};
 
 use crate::config::{Document, Settings};
@@ -57,7 +57,7 @@ pub(crate) struct Setup {
     pub(super) has_snapshot: bool,
     pub(super) tags: Tags,
     /// The seeds as they are written. The command of an `exec=` may contain a secret.
-    pub(super) seeds: SortedSet<String>,
+    pub(super) seeds: BTreeSet<String>,
     /// The configuration keys that are set.
     pub(crate) keys: Vec<String>,
     /// The keys that a reload has changed, and that take effect only after a restart.
@@ -112,7 +112,7 @@ impl Setup {
         }
         let keys = self.keys.iter().map(String::as_str);
         let mut others: Vec<_> = keys.filter(|key| !CARRIED_OVER.contains(key)).collect();
-        others.shared_sort();
+        others.sort();
         if !others.is_empty() {
             let others = others.join(", ");
             omitted.push(format!(

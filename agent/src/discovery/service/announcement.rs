@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use serf_core::Tags;
-use serf_core::sorted::{SharedSort, SortedMap};
 use serf_core::tags::{META_LIMIT, encode};
 
 use super::error::ServiceError;
@@ -33,7 +32,7 @@ pub(crate) struct Announcement {
 impl Announcement {
     /// Gives each service a tag while there is space beside `own_tags`, in the order of `instances`.
     pub(crate) fn new(instances: &[Instance], own_tags: &Tags) -> Self {
-        let mut services: SortedMap<&str, Vec<&Instance>> = SortedMap::new();
+        let mut services: BTreeMap<&str, Vec<&Instance>> = BTreeMap::new();
         for instance in instances {
             services
                 .entry(&instance.service)
@@ -87,7 +86,7 @@ pub(crate) fn widest_tags<'a>(
         .into_iter()
         .filter(|it| it.address.is_none())
         .collect();
-    at_host.shared_sort_by_key(|it| it.port);
+    at_host.sort_by_key(|it| it.port);
     let mut tags = own_tags.clone();
     tags.extend(
         at_host

@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use serf_core::sorted::SharedSort;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
@@ -119,7 +118,7 @@ pub(super) async fn resolve(hostname: &str, limit: Duration) -> Result<Vec<IpAdd
     let found = found.ok().and_then(Result::ok);
     let found = found.ok_or_else(|| format!("the address '{hostname}' does not resolve"))?;
     let mut addresses: Vec<_> = found.map(|it| it.ip()).collect();
-    addresses.shared_sort_by_key(IpAddr::is_ipv6);
+    addresses.sort_by_key(IpAddr::is_ipv6);
     // Debian maps the machine's own name to a loopback address. Without one, the agent's is used.
     let machine = gethostname::gethostname().to_string_lossy().to_lowercase();
     if hostname.to_lowercase().split('.').next() == machine.split('.').next() {

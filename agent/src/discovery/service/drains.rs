@@ -1,8 +1,9 @@
 //! What operators have taken out of service. A drain outlives the registration of its instance.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serf_core::Tags;
-use serf_core::sorted::SortedMap;
 use serf_core::tags::encode;
 
 use crate::cluster::catalogue::{Instance, State, take_instances};
@@ -27,7 +28,7 @@ struct Drain {
 
 /// The drains by id.
 #[derive(Debug, Default)]
-pub(super) struct Drains(SortedMap<String, Drain>);
+pub(super) struct Drains(BTreeMap<String, Drain>);
 
 impl Drains {
     /// Reads the drains of a services file.

@@ -20,10 +20,10 @@ mod task;
 mod tests;
 mod verify;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use serf_core::sorted::SortedMap;
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::task::{JoinHandle, spawn_blocking};
 
@@ -61,7 +61,7 @@ pub(crate) struct Templates {
     turn: Arc<Mutex<()>>,
     /// Dropping it ends the tasks once they have finished their current update.
     running: watch::Sender<()>,
-    tasks: SortedMap<PathBuf, JoinHandle<Destination>>,
+    tasks: BTreeMap<PathBuf, JoinHandle<Destination>>,
 }
 
 impl Templates {
@@ -70,7 +70,7 @@ impl Templates {
             telemetry,
             turn: Arc::default(),
             running: watch::Sender::new(()),
-            tasks: SortedMap::new(),
+            tasks: BTreeMap::new(),
         }
     }
 

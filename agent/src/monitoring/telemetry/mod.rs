@@ -11,11 +11,11 @@ mod services;
 mod sink;
 mod status;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use serf_core::Status;
-use serf_core::sorted::SortedMap;
 use serf_tokio::Stats;
 use serf_tokio::files::Store;
 
@@ -40,7 +40,7 @@ const TEMPLATE: &str = "template_failing";
 /// The metrics that the agent records itself.
 #[derive(Debug, Default)]
 pub(crate) struct Telemetry {
-    own: Mutex<SortedMap<Key, Value>>,
+    own: Mutex<BTreeMap<Key, Value>>,
     dns: OnceLock<Arc<DnsCounters>>,
     state: OnceLock<StateUsage>,
 }
@@ -272,7 +272,7 @@ pub(crate) fn of_members(members: &[Arc<Host>]) -> impl Iterator<Item = Reading>
 
 /// Returns the number of live members that run each version.
 pub(crate) fn of_versions(members: &[Arc<Host>]) -> Vec<Reading> {
-    let mut counts: SortedMap<&str, usize> = SortedMap::new();
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for member in members.iter().filter(|it| it.status == Status::Alive) {
         *counts.entry(&member.version).or_default() += 1;
     }

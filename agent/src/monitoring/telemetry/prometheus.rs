@@ -2,8 +2,6 @@
 
 use std::fmt::Write as _;
 
-use serf_core::sorted::SharedSort;
-
 use super::help::help;
 use super::{Key, Reading, Value};
 
@@ -13,7 +11,7 @@ pub(crate) fn render(readings: &[Reading]) -> String {
     let mut last = String::new();
     // The series of one metric must be adjacent.
     let mut readings: Vec<&Reading> = readings.iter().collect();
-    readings.shared_sort_by(|a, b| a.key.cmp(&b.key));
+    readings.sort_by(|a, b| a.key.cmp(&b.key));
     for Reading { key, value } in readings {
         let base = base(key.name);
         let (kind, name) = match value {

@@ -1,15 +1,16 @@
 //! The list of bans. Copies can be merged in any order: the latest decision about a name wins.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serf_core::Name;
-use serf_core::sorted::{SharedSort, SortedMap};
 use serf_tokio::files::Entries;
 
 /// The limit on names in the list. Lifted bans count, and are evicted oldest first.
 const MAX_NAMES: usize = 512;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct BanList(SortedMap<Name, Decision>);
+pub(super) struct BanList(BTreeMap<Name, Decision>);
 
 /// Ordered by precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -52,7 +53,7 @@ impl BanList {
             .map_or(now, |last| last.time.saturating_add(1));
         let time = now.max(earliest);
         let decision = Decision { time, lifted };
-        self.merge(Self(SortedMap::from_iter([(name, decision)])));
+        self.merge(Self(BTreeMap::from_iter([(name, decision)])));
         Ok(())
     }
 
@@ -63,7 +64,7 @@ impl BanList {
         }
         if let Some(excess @ 1..) = self.0.len().checked_sub(MAX_NAMES) {
             let mut all: Vec<_> = std::mem::take(&mut self.0).into_iter().collect();
-            all.shared_sort_by_key(|(_, decision)| (!decision.lifted, decision.time));
+            all.sort_by_key(|(_, decision)| (!decision.lifted, decision.time));
             self.0 = all.into_iter().skip(excess).collect();
         }
     }

@@ -6,11 +6,11 @@
 //! If the store is lost, the floor is the time of the restart. That must cover stamps from a fast clock,
 //! so they are either delayed until their time, or also recorded in `SNAPSHOT.replay`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::SortedSet;
 use serf_tokio::files::{Store, Transaction, load_json, save_json};
 
 use super::Refusal;
@@ -30,7 +30,7 @@ const LATEST: &[u8] = b"latest";
 #[derive(Debug)]
 pub(super) struct ReplayGuard {
     floor: i64,
-    accepted: SortedSet<Stamp>,
+    accepted: BTreeSet<Stamp>,
     store: Option<Store>,
     /// Whether the replay file is in use. While it exists, it has the latest time, as in version 0.1.2.
     has_file: bool,
@@ -46,7 +46,7 @@ impl ReplayGuard {
     pub(super) async fn open(store: Option<Store>, now: i64) -> Self {
         let mut guard = Self {
             floor: now,
-            accepted: SortedSet::new(),
+            accepted: BTreeSet::new(),
             store,
             has_file: false,
         };

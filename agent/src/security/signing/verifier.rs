@@ -1,5 +1,6 @@
 //! Decides which events and queries the agent acts on.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +8,6 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serf_core::Event;
-use serf_core::sorted::SortedSet;
 use serf_tokio::files::Store;
 use ssh_key::{Algorithm, HashAlg, Signature, SshSig};
 use tokio::sync::{Mutex, watch};
@@ -166,7 +166,7 @@ pub(crate) struct Verifier {
     /// Opened with the first policy and kept across reloads.
     replays: Mutex<Option<ReplayGuard>>,
     /// The stamps of admitted events that the node has not delivered yet.
-    admitted: Mutex<SortedSet<Stamp>>,
+    admitted: Mutex<BTreeSet<Stamp>>,
 }
 
 impl Verifier {

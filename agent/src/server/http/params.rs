@@ -1,14 +1,15 @@
 //! The query string of a request.
 
+use std::collections::BTreeMap;
+
 use serf_core::StateScope;
-use serf_core::sorted::SortedMap;
 
 /// The maximum number of parameters in a request.
 const MAX: usize = 64;
 
 /// Parameters by name, each with all its values.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Params(SortedMap<String, Vec<String>>);
+pub(super) struct Params(BTreeMap<String, Vec<String>>);
 
 impl Params {
     /// Parses a query string.
@@ -16,7 +17,7 @@ impl Params {
     /// # Errors
     /// Fails if a parameter is unknown, or there are too many.
     pub(super) fn parse(query: Option<&str>, known: &[&str]) -> Result<Self, String> {
-        let mut found: SortedMap<String, Vec<String>> = SortedMap::new();
+        let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
         let pairs = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
         for (count, (key, value)) in pairs.enumerate() {
             if count == MAX {

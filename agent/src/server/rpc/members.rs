@@ -3,11 +3,11 @@
 //! Patterns come from clients, and a few bytes can compile to a very large automaton. Their number,
 //! their compiled size and the time of a search are therefore bounded.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use regex::{Regex, RegexBuilder};
 use serf_core::pattern;
-use serf_core::sorted::SortedMap;
 
 use crate::rpc::protocol::{Member, MembersFilteredRequest};
 
@@ -53,7 +53,7 @@ pub(super) fn search(
 struct MemberFilter {
     name: Option<Regex>,
     status: Option<Regex>,
-    tags: SortedMap<String, Regex>,
+    tags: BTreeMap<String, Regex>,
 }
 
 impl MemberFilter {

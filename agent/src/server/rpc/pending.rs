@@ -1,8 +1,8 @@
 //! The queries that a client has received and may still answer.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Query, QueryKey};
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ pub(super) struct Pending(Arc<Mutex<Queries>>);
 #[derive(Debug, Default)]
 struct Queries {
     last_id: u64,
-    open: SortedMap<u64, (QueryKey, Instant)>,
+    open: BTreeMap<u64, (QueryKey, Instant)>,
 }
 
 impl Pending {

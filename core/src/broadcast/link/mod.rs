@@ -11,7 +11,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 pub(super) use self::timeouts::expects_burst;
 use super::acks::{FILL_DELAY, MAX_DELAYED_ACKS};
@@ -43,7 +43,7 @@ const MAX_SPACING_PROBES: u32 = 2;
 /// Items per packet. A memberlist packet holds at most 255 messages.
 const MAX_PACKET_ITEMS: usize = 250;
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct InFlight {
     seq: u32,
     sent: Instant,
@@ -60,7 +60,7 @@ impl InFlight {
 }
 
 /// The sending side of the link to one peer. The receiving side has no state.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Link {
     pub(super) peer: Peer,
     /// True while the outbox holds a request to transmit on this link.

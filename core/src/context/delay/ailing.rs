@@ -4,17 +4,17 @@
 //! retransmissions and searches that overload it further. The member sees trouble with all of its peers, so it tells the cluster.
 //! That makes it a leaf of the tree, and the last choice as a root, a helper or a relay.
 
+use alloc::collections::BTreeMap;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::allowance::Allowance;
 use super::key::AddressKey;
 use super::records::MAX_PEERS;
 use super::{MAX_LAG_PROBES, PEER_MEMORY_PROBES, TIMEOUT_MARGIN};
 use crate::context::Cx;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// The number of acks over which the averages are taken.
@@ -32,7 +32,7 @@ const DECLARED_PROBES: u32 = 300;
 /// If more members than one in this many are ailing, the network is to blame, and no further one declares it.
 const MEMBERS_PER_AILING: usize = 4;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Ailing {
     /// The moving sum of the percentages of troubled acks.
     trouble: u32,
@@ -49,7 +49,7 @@ pub(super) struct Ailing {
     /// When a late ack has last shown that this node had been blocked.
     resumed_at: Option<Instant>,
     /// The timeouts that members have asked for, including this node.
-    declared: SortedMap<AddressKey, Allowance>,
+    declared: BTreeMap<AddressKey, Allowance>,
     /// The delay that this node has last asked for, until it is time to ask again.
     asked: Allowance,
 }

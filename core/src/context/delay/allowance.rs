@@ -3,7 +3,7 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::time::Instant;
 
@@ -16,7 +16,7 @@ pub(super) fn memory_of(delay: Duration, probe_interval: Duration) -> Duration {
 }
 
 /// How long an answer may take, and until when that holds.
-#[derive(Debug, Clone, Copy, Default, Saved)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct Allowance {
     until: Instant,
     delay: Duration,
@@ -41,7 +41,7 @@ impl Allowance {
 }
 
 /// A delay that two peers have shown. Others behind the same link probably share it.
-#[derive(Debug, Clone, Copy, Default, Saved)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct SharedDelay {
     pub(super) allowance: Allowance,
     /// The peer that was late last, and when.

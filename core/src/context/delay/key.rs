@@ -4,10 +4,10 @@
 
 use core::net::{IpAddr, SocketAddr};
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 /// An address as numbers. An IPv4 address equals its mapped form.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct AddressKey {
     ip: u128,
     port: u16,

@@ -33,7 +33,7 @@ mod warnings;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::ailing::Ailing;
@@ -118,7 +118,7 @@ pub(crate) enum Seen {
 }
 
 /// What a node knows about late answers.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Delays {
     records: Records,
     /// When many members were last suspects at once.

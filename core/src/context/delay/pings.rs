@@ -7,7 +7,7 @@ use alloc::collections::VecDeque;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::member::Name;
 use crate::time::Instant;
@@ -16,10 +16,10 @@ use crate::time::Instant;
 const MAX_TIMED_PINGS: usize = 64;
 
 /// The latest pings, oldest first.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct TimedPings(VecDeque<TimedPing>);
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct TimedPing {
     seq: u32,
     to: SocketAddr,

@@ -1,15 +1,15 @@
 //! What acks have shown about each late peer, and about each site.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::allowance::{Allowance, SharedDelay, memory_of};
 use super::key::AddressKey;
 use super::{PEER_MEMORY_PROBES, Place, TIMEOUT_MARGIN};
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// The late peers that have a record. Further ones get the normal timeouts.
@@ -19,7 +19,7 @@ pub(super) const MAX_PEERS: usize = 256;
 const MAX_SITES: usize = 32;
 
 /// The members with one `region` tag, or without any.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Site {
     region: u16,
     /// The round trip that about one probe in nine exceeds.
@@ -36,17 +36,17 @@ struct Site {
 }
 
 /// A peer whose last ack was late.
-#[derive(Debug, Clone, Copy, Default, Saved)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct LatePeer {
     allowance: Allowance,
     /// What its delay says about other members: nothing if it is ailing, or once a queue would have drained.
     evidence: Allowance,
 }
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Records {
     /// The peers whose last ack was late, unless their site explained that.
-    peers: SortedMap<AddressKey, LatePeer>,
+    peers: BTreeMap<AddressKey, LatePeer>,
     sites: Vec<Site>,
     /// The longest delay that a site, or two peers that are not ailing, have recently shown. It is derived from the fields above.
     shared: Allowance,
@@ -268,7 +268,7 @@ impl Records {
         self.peers
             .retain(|_, peer| !peer.allowance.at(now).is_zero());
         if self.peers.is_empty() {
-            self.peers = SortedMap::new();
+            self.peers = BTreeMap::new();
         }
         self.derive_shared(now);
     }

@@ -8,17 +8,17 @@
 //!
 //! Only events advance the clock, so a time that stays without an event was missed.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::stored_size;
 use crate::clock::LamportTime;
 use crate::clock::window::{Refused, Window};
 use crate::membership::table::pool::ProfilePool;
-use crate::sorted::SortedMap;
 use crate::user_event::UserEvent;
 use crate::wire::message::{self, EventId};
 
@@ -29,7 +29,7 @@ pub(crate) const MAX_PER_TIME: usize = 1024;
 pub(crate) const MAX_BYTES: usize = 1 << 20;
 
 /// Whether the node has been in a cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Contact {
     /// It has not, so it cannot miss events.
     Never,
@@ -40,13 +40,13 @@ enum Contact {
 }
 
 /// The events of recent times.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct EventBuffer {
     /// Times below its floor were delivered, were reported as missed, or predate the join.
     window: Window,
     contact: Contact,
     /// The events of each time that has any, in order.
-    by_time: SortedMap<LamportTime, Vec<UserEvent>>,
+    by_time: BTreeMap<LamportTime, Vec<UserEvent>>,
     bytes: usize,
     /// The hash of all these events; see [`digest`](Self::digest).
     digest: u64,
@@ -54,7 +54,7 @@ pub(crate) struct EventBuffer {
     missed: Vec<Range<LamportTime>>,
     /// Earlier times have an event, or have been recorded as missed.
     expired: LamportTime,
-    #[saved(skip)]
+    #[serde(skip)]
     pub(crate) pool: Option<ProfilePool>,
 }
 
@@ -64,7 +64,7 @@ impl EventBuffer {
         Self {
             window: Window::new(times),
             contact: Contact::Never,
-            by_time: SortedMap::new(),
+            by_time: BTreeMap::new(),
             bytes: 0,
             digest: 0,
             missed: Vec::new(),

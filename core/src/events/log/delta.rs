@@ -3,6 +3,7 @@
 //! There is one entry per origin. Its version is the time of the last event that is accounted for
 //! and, in a request for a known gap, the time at which the gap ends.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -11,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use super::{EventLog, entry};
 use crate::clock::LamportTime;
 use crate::reconcile::{Delta, Entry, Request};
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::{ChainedEvent, Sender};
 
@@ -147,7 +147,7 @@ impl EventLog {
         }
     }
 
-    fn wanted(&self, request: &Request) -> SortedMap<u64, Wanted> {
+    fn wanted(&self, request: &Request) -> BTreeMap<u64, Wanted> {
         let wanted = self.cursors.iter().filter_map(|(&origin, cursor)| {
             let (after, gap_end) = request.version(origin)?;
             let last = if gap_end == 0 { u64::MAX } else { gap_end };

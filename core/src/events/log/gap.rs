@@ -3,24 +3,24 @@
 //! That cannot be undone, and silence is no evidence that they are gone: they may be behind a full link. The one member that
 //! must have them is their sender, so it has the last word for as long as it lives.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::{EventLog, Logged};
 use crate::clock::LamportTime;
 use crate::member::Name;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 
 /// An origin of which events are known to be missing.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Gap {
     /// When the gap was found, or repair last made progress on it.
     pub(super) since: Instant,
     /// Later events, by time.
-    pub(super) held: SortedMap<LamportTime, Logged>,
+    pub(super) held: BTreeMap<LamportTime, Logged>,
     /// An event that a peer knows of but does not have.
     pub(super) expected: LamportTime,
     /// When that event was first seen, if a peer knows.

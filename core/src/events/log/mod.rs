@@ -13,12 +13,12 @@ mod gap;
 #[cfg(test)]
 mod tests;
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::ops::Range;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 pub(crate) use self::delta::{LogItem, seen_at};
 use self::gap::Gap;
@@ -26,7 +26,6 @@ use super::stored_size;
 use crate::clock::LamportTime;
 use crate::reconcile::Entry;
 use crate::snapshot::EventCursors;
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::user_event::UserEvent;
 use crate::wire::message::ChainedEvent;
@@ -35,7 +34,7 @@ use crate::wire::message::ChainedEvent;
 const MAX_ORIGINS: usize = 16_384;
 
 /// An event with its position in its origin's chain.
-#[derive(Debug, Clone, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Logged {
     pub(crate) origin: u64,
     pub(crate) previous: LamportTime,
@@ -68,7 +67,7 @@ pub(crate) enum Released {
 }
 
 /// How far one origin's chain has been followed.
-#[derive(Debug, Clone, Copy, Default, Saved)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 struct Cursor {
     /// The last event that was delivered, ignored or reported as missed.
     last: LamportTime,
@@ -78,10 +77,10 @@ struct Cursor {
     evicted: LamportTime,
 }
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct EventLog {
     checksum: u64,
-    cursors: SortedMap<u64, Cursor>,
+    cursors: BTreeMap<u64, Cursor>,
     /// Events before this time predate the node's membership.
     floor: LamportTime,
     /// When the floor was set. A later event below it, from a sender whose clock lags, still counts.
@@ -89,7 +88,7 @@ pub(crate) struct EventLog {
     /// Events before this time may have been delivered without a trace in the cursors, so they are
     /// reported instead.
     pub(crate) uncertain: LamportTime,
-    gaps: SortedMap<u64, Gap>,
+    gaps: BTreeMap<u64, Gap>,
     held_bytes: usize,
     /// Delivered events, oldest first.
     history: VecDeque<Logged>,
@@ -98,7 +97,7 @@ pub(crate) struct EventLog {
     capacity: usize,
     /// The limit on `held_bytes`.
     held_capacity: usize,
-    #[saved(skip)]
+    #[serde(skip)]
     released: Vec<Released>,
 }
 
@@ -175,8 +174,9 @@ impl EventLog {
     }
 
     /// Returns the time of each origin's last event that is accounted for.
-    pub(crate) fn save(&self) -> SortedMap<u64, LamportTime> {
-        self.cursors.map_values(|cursor| cursor.last)
+    pub(crate) fn save(&self) -> BTreeMap<u64, LamportTime> {
+        let cursors = self.cursors.iter();
+        cursors.map(|(origin, it)| (*origin, it.last)).collect()
     }
 
     /// Replaces the floor of a snapshot by its cursors. Nothing below the saved floor is ignored any more,

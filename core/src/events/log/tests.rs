@@ -172,7 +172,7 @@ fn an_event_of_unknown_age_below_a_saved_floor_is_reported() {
     let saved = EventCursors {
         event_clock: 0,
         floor: LamportTime::new(5),
-        origins: SortedMap::new(),
+        origins: BTreeMap::new(),
         gossiped: Default::default(),
     };
     log.restore(&saved, Instant::ZERO);

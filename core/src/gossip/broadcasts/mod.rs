@@ -7,14 +7,12 @@
 #[cfg(test)]
 mod tests;
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
-use crate::sorted::SortedMap;
 use crate::stats::QueueStats;
 use crate::time::Instant;
 
@@ -45,28 +43,28 @@ pub(crate) enum Offer {
     Full,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Entry<M> {
     message: M,
     transmissions: u32,
     queued: Instant,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Broadcasts<M: Broadcast> {
     /// A slab. The index of a removed entry can stay in its tier, so only a sweep frees it.
     entries: Vec<Option<Entry<M>>>,
     free: Vec<usize>,
     /// The indexes by number of transmissions, the newest last.
     tiers: Vec<VecDeque<usize>>,
-    by_subject: SortedMap<M::Subject, usize>,
+    by_subject: BTreeMap<M::Subject, usize>,
     len: usize,
     limit: usize,
     displaced: u64,
     /// A reusable list of the entries offered to a packet, and whether each was packed.
-    #[saved(skip)]
+    #[serde(skip)]
     offered: Vec<(usize, bool)>,
-    #[saved(skip)]
+    #[serde(skip)]
     finished: Vec<M::Subject>,
 }
 
@@ -77,7 +75,7 @@ impl<M: Broadcast> Broadcasts<M> {
             entries: Vec::new(),
             free: Vec::new(),
             tiers: Vec::new(),
-            by_subject: SortedMap::new(),
+            by_subject: BTreeMap::new(),
             len: 0,
             limit,
             displaced: 0,

@@ -1,11 +1,11 @@
 //! Applies a peer's changes to a copy of a member's state.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{MAX_KEY, NodeState, StateValue};
 use crate::clock::LamportTime;
-use crate::sorted::SortedSet;
 use crate::time::Instant;
 use crate::wire::message::{StateChange, StateDelta};
 use crate::wire::native::Items;
@@ -55,7 +55,7 @@ impl NodeState {
         }
         if delta.since == LamportTime::ZERO {
             // A full state has no tombstones, so every key that it omits has been removed.
-            let named: SortedSet<&str> = changes.iter().map(|it| it.key).collect();
+            let named: BTreeSet<&str> = changes.iter().map(|it| it.key).collect();
             next.entries.retain(|key, _| named.contains(&**key));
             next.floor = delta.upto;
         }

@@ -33,7 +33,6 @@ pub(crate) use self::stamp::Stamp;
 pub use self::value::StateValue;
 pub use self::writes::{StateScope, StateWrites};
 use crate::clock::LamportTime;
-use crate::sorted::{SharedSort as _, SortedMap};
 use crate::time::Instant;
 use crate::wire::message::StateChange;
 
@@ -53,7 +52,7 @@ pub(crate) const DEFAULT_VERSION: LamportTime = LamportTime::new(1);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeState {
     /// Includes tombstones.
-    entries: SortedMap<Arc<str>, StateValue>,
+    entries: BTreeMap<Arc<str>, StateValue>,
     /// Zero if no state has been written or received.
     generation: u64,
     /// All changes up to this version are included.
@@ -144,7 +143,7 @@ impl NodeState {
         let copies = self.entries.iter();
         let copies = copies.filter(|(_, it)| it.is_copy && it.text.is_some());
         let mut copies: Vec<_> = copies.map(|(key, it)| (it.version, key.clone())).collect();
-        copies.shared_sort();
+        copies.sort();
         let mut copies = copies.into_iter().map(|(_, key)| key).peekable();
         // Tombstones take space too, so one pass may not be enough.
         while self.size > limit / 2 && copies.peek().is_some() {

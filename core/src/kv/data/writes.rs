@@ -1,12 +1,12 @@
 //! Writes to the key-value state.
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::value::text_of;
-use crate::sorted::SortedMap;
 
 /// The scope of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub enum StateScope {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[must_use]
 pub struct StateWrites {
-    writes: SortedMap<String, Option<String>>,
+    writes: BTreeMap<String, Option<String>>,
     ttl: Option<Duration>,
 }
 

@@ -6,14 +6,14 @@
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::member::{Name, Slot};
 use crate::membership::table::Table;
 use crate::wire::message::RawName;
 
 /// The slot of a known member, or an index into [`UnknownAccusers`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Accuser(NonZeroU32);
 
 /// The bit that marks an unknown accuser.
@@ -51,7 +51,7 @@ impl Accuser {
 const MAX_UNKNOWN: usize = 64;
 
 /// The names of accusers that are not in the member table.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct UnknownAccusers(Vec<Name>);
 
 impl UnknownAccusers {

@@ -3,16 +3,16 @@
 //! Only an *isolated* failure may end a suspicion early (compare Rapid, USENIX ATC 2018). At the other extreme, an
 //! *outage* lets every suspect share the delay that some peers have shown.
 
+use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::pings::MAX_PINGS;
 use crate::context::Cx;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
-use crate::sorted::SortedMap;
 use crate::time::Instant;
 use crate::wire::message::RawName;
 
@@ -26,8 +26,8 @@ const MAX_SICK_MEMBERS: usize = 4;
 
 /// The members that have refuted late, or returned alone or first, within `flap_timeout`, and when. It also has the ailing ones.
 /// Their next suspicion is no news about the network.
-#[derive(Debug, Clone, Default, Saved)]
-pub(crate) struct Flapping(SortedMap<Slot, Instant>);
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Flapping(BTreeMap<Slot, Instant>);
 
 impl Flapping {
     fn contains(&self, slot: Slot, cx: &Cx) -> bool {

@@ -22,7 +22,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::accuser::Accuser;
 use self::pings::MAX_PINGS;
@@ -32,7 +32,7 @@ use crate::config::Config;
 use crate::time::{Instant, nanos};
 
 /// A member's time to refute. Independent confirmations shorten it.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Suspicion {
     deadline: Instant,
     stage: Stage,
@@ -55,7 +55,7 @@ pub(crate) struct Suspicion {
 /// How far this node is in verifying a suspicion with a round of pings.
 ///
 /// `isolated` is true if no other member was in trouble during the round.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Stage {
     /// Waits for the early round, which ends just after `refusal_timeout`.
     New,

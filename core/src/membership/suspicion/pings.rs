@@ -2,7 +2,7 @@
 
 use alloc::collections::VecDeque;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::round_time;
 use crate::context::Cx;
@@ -14,7 +14,7 @@ use crate::time::Instant;
 /// are a sample for the rest, so that a node's traffic does not grow with the size of an outage.
 pub(super) const MAX_PINGS: usize = 32;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Pings {
     /// Oldest first.
     sent: VecDeque<SentPing>,
@@ -26,7 +26,7 @@ pub(crate) struct Pings {
     pub(super) refusals: VecDeque<(Slot, Instant)>,
 }
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct SentPing {
     at: Instant,
     seq: u32,

@@ -1,21 +1,21 @@
 //! The suspicions that this node times, by member and by deadline.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Suspicion;
 use super::accuser::Accuser;
 use crate::config::Config;
 use crate::member::Slot;
-use crate::sorted::{SortedMap, SortedSet};
 use crate::time::Instant;
 
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Suspicions {
-    by_member: SortedMap<Slot, Suspicion>,
+    by_member: BTreeMap<Slot, Suspicion>,
     /// The end of each suspicion's current stage.
-    by_wake: SortedSet<(Instant, Slot)>,
+    by_wake: BTreeSet<(Instant, Slot)>,
 }
 
 impl Suspicions {

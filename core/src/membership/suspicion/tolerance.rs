@@ -7,7 +7,7 @@
 
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::pings::MAX_PINGS;
 use super::verdicts::Verdict;
@@ -25,7 +25,7 @@ const LEAD_PROBES: u32 = 4;
 const REFUSAL_PROBES: u32 = 2;
 
 /// For how long a member had been silent when its suspicion began, in milliseconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lead(pub(crate) u16);
 
 impl Lead {

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::accuser::Accuser;
 use super::round_time;
@@ -25,7 +25,7 @@ use crate::membership::{Change, Members};
 use crate::time::Instant;
 
 /// A suspect whose time is up.
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Verdict {
     pub(crate) slot: Slot,
     pub(crate) incarnation: u32,
@@ -40,11 +40,11 @@ impl Verdict {
 }
 
 /// The rounds in progress.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Rounds(VecDeque<Round>);
 
 /// The verification of the verdicts of one batch.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Round {
     /// The sender of the batch.
     by: Name,

@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::Table;
 use super::prefetch::read_ahead;
@@ -25,7 +25,7 @@ const NO_TIME: u32 = u32::MAX;
 
 /// The times by slot. They are in one piece of memory, because every node of a simulation has its own, and
 /// each pointer to follow would be a cache miss.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Ages {
     /// Sorted by slot.
     Few(Vec<(Slot, u32)>),

@@ -4,13 +4,13 @@ use alloc::sync::Arc;
 use core::hash::BuildHasher;
 
 use foldhash::quality::FixedState;
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::record::Record;
 
 /// Contributions to a table's digests. They are summed, so that one can be subtracted.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Digests {
     /// See [`super::Table::digest`].
     pub(super) view: u64,

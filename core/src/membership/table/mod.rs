@@ -30,7 +30,7 @@ use core::hash::{BuildHasher, Hasher};
 use core::mem;
 
 use foldhash::quality::FixedState;
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use self::ages::Ages;
 use self::digests::Digests;
@@ -51,19 +51,19 @@ const MIN_POOLED: usize = 256;
 ///
 /// Records live in pages that clones of a node share until one of them writes; the index maps a
 /// name to its slot. The order of slots depends on the order of arrival alone, never on hashes.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[repr(C)]
 pub(crate) struct Table {
     pages: Pages,
     /// Slots by name. Hashes are keyed per node: names come from the network, and a peer must
     /// not be able to choose names that collide.
-    #[saved(skip)]
+    #[serde(skip)]
     index: Index,
     /// The index at the time of a [`fork`](Self::fork). It is shared and never changes, so its
     /// entries can be stale.
-    #[saved(skip)]
+    #[serde(skip)]
     base: Index,
-    #[saved(skip)]
+    #[serde(skip)]
     hasher: FixedState,
     counts: [u32; 4],
     /// The number of live members with a leave intent.
@@ -74,7 +74,7 @@ pub(crate) struct Table {
     ages: Ages,
     digests: Digests,
     /// Interns the pages and rings.
-    #[saved(skip)]
+    #[serde(skip)]
     pub(super) pool: Option<ProfilePool>,
 }
 

@@ -1,5 +1,6 @@
 //! Interning of immutable data for the nodes of one process.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::hash::{BuildHasher, Hash};
 
@@ -9,7 +10,6 @@ use spin::Mutex;
 
 use super::page::Page;
 use crate::member::{Name, Profile};
-use crate::sorted::SortedMap;
 use crate::user_event::UserEvent;
 use crate::wire::message::Alive;
 
@@ -30,7 +30,7 @@ struct Sets {
     pages: Mutex<Set<Page>>,
     names: Mutex<Set<str>>,
     payloads: Mutex<Set<[u8]>>,
-    rings: Mutex<SortedMap<u64, Ring>>,
+    rings: Mutex<BTreeMap<u64, Ring>>,
 }
 
 impl ProfilePool {

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 use core::mem::size_of;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::intent::Intent;
 use crate::member::{Member, Profile, Status};
@@ -28,7 +28,7 @@ impl State {
 }
 
 /// The hot part of a member.
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// The cold part, shared with queued messages and, in a simulation, with other nodes.
     pub(crate) profile: Arc<Profile>,

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use super::load::Load;
 use super::{Paths, Route, may_support_paths};
@@ -40,7 +40,7 @@ const MAX_SEARCHES: usize = 128;
 /// The datagrams that a search keeps, to send them again on the path that it finds.
 const MAX_HELD: usize = 4;
 
-#[derive(Debug, Clone, Saved)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Search {
     peer: Slot,
     /// The challenges that the direct path still gets before the first round.

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serf_derive::Saved;
+use serde::{Deserialize, Serialize};
 
 use crate::context::Cx;
 use crate::time::Instant;
@@ -35,7 +35,7 @@ pub(super) const MAX_FETCHES: usize = 2;
 pub(super) const SILENCE_PROBES: u32 = 3;
 
 /// What a request asks for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Saved)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum RequestKind {
     /// All buckets of a summary that differ.
     Whole,
@@ -45,7 +45,7 @@ pub(crate) enum RequestKind {
     Gaps,
 }
 
-#[derive(Debug, Clone, Copy, Saved)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Fetch {
     topic: Topic,
     peer: SocketAddr,
@@ -90,7 +90,7 @@ impl Fetch {
 
 /// The fetches of all topics. One that has timed out stays until another needs its place, because its answer may
 /// only be late.
-#[derive(Debug, Clone, Default, Saved)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Fetches {
     fetches: Vec<Fetch>,
 }

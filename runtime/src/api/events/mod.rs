@@ -11,13 +11,13 @@ mod requests;
 mod sharing;
 mod subscription;
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::mem;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Event, Instant, Request};
 
 pub use self::filter::EventFilter;
@@ -119,7 +119,7 @@ pub struct Lagged {
 
 #[derive(Debug, Default)]
 struct Queues {
-    subscriptions: SortedMap<u64, Subscription>,
+    subscriptions: BTreeMap<u64, Subscription>,
     next_id: u64,
     /// The messages for the next subscriber, while there is none.
     unclaimed: Queue,

@@ -2,12 +2,11 @@
 //!
 //! Messages, requests, state notices and other events have a lane each, so that none can displace another.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::sync::Arc;
 use std::task::Waker;
 
-use serf_core::sorted::SortedSet;
 use serf_core::{Cause, Event, Instant, Member, MemberEvent, MemberEventKind, Name};
 
 use super::Lagged;
@@ -60,7 +59,7 @@ pub(super) struct Queue {
     pub(super) requests: Requests,
     notices: Lane,
     /// The subjects of `notices`.
-    noticed: SortedSet<Option<Name>>,
+    noticed: BTreeSet<Option<Name>>,
     others: Lane,
     /// The bound on `others`: the capacity plus the largest burst.
     limit: usize,

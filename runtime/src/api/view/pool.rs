@@ -1,8 +1,8 @@
 //! Interns the views of a simulation's nodes, which would otherwise hold n² members.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Member, Node};
 
 use super::members::{Chunk, Members};
@@ -70,7 +70,7 @@ fn mix_member(hash: u64, member: &Member) -> u64 {
 /// Values by hash. Unused ones are freed whenever their number has doubled.
 #[derive(Debug)]
 struct Set<T> {
-    values: SortedMap<u64, Arc<T>>,
+    values: BTreeMap<u64, Arc<T>>,
     sweep_at: usize,
 }
 
@@ -79,7 +79,7 @@ const MIN_SWEEP: usize = 256;
 impl<T> Default for Set<T> {
     fn default() -> Self {
         Self {
-            values: SortedMap::new(),
+            values: BTreeMap::new(),
             sweep_at: MIN_SWEEP,
         }
     }

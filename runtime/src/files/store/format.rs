@@ -12,7 +12,7 @@
 //! prefix means that the file is damaged, unless the file just ends early. A copy does if its size was
 //! taken before a commit, and its header read after it.
 
-use serf_core::sorted::SortedMap;
+use std::collections::BTreeMap;
 
 const MAGIC: &[u8] = b"serf store 1\n";
 const PREFIX_LEN: usize = 12;
@@ -22,7 +22,7 @@ const DELETED: u32 = u32::MAX;
 pub(super) const SYNCED_AT: u64 = MAGIC.len() as u64;
 
 /// Values by table and key.
-type Values<'a> = SortedMap<(&'a [u8], &'a [u8]), &'a [u8]>;
+type Values<'a> = BTreeMap<(&'a [u8], &'a [u8]), &'a [u8]>;
 
 /// A table, a key, and a value or `None` for a deletion.
 pub(super) type Change<'a> = (&'a [u8], &'a [u8], Option<&'a [u8]>);

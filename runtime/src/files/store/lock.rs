@@ -7,7 +7,6 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use serf_core::sorted::SharedSort as _;
 use tracing::{debug, warn};
 
 use crate::files::replace::{private, resolve, with_suffix};
@@ -30,7 +29,7 @@ impl LockFile {
         let mut paths = stores
             .map(|it| with_suffix(&resolve(&it), ".lock"))
             .to_vec();
-        paths.shared_sort();
+        paths.sort();
         paths.dedup();
         let unlocked = |path| Self { path, held: None };
         paths.into_iter().map(unlocked).collect()

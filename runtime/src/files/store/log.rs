@@ -2,10 +2,10 @@
 //!
 //! The committed values stay in memory, so the file can be written again whatever happens to it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use serf_core::sorted::SortedMap;
 use tracing::warn;
 
 use super::disk::Disk;
@@ -33,7 +33,7 @@ enum Repair {
 #[derive(Debug)]
 pub(super) struct Log {
     disk: Box<dyn Disk>,
-    tables: SortedMap<Vec<u8>, Entries>,
+    tables: BTreeMap<Vec<u8>, Entries>,
     /// The size of `tables` in a file.
     live: u64,
     /// The end of the last commit.
@@ -52,7 +52,7 @@ impl Log {
         let bytes = disk.read()?;
         let mut log = Self {
             disk,
-            tables: SortedMap::new(),
+            tables: BTreeMap::new(),
             live: 0,
             end: 0,
             repair: Repair::Rewrite,

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use serf_core::sorted::SortedMap;
-
 /// The contents of one table of a [`Store`](super::Store).
 pub type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -11,7 +9,7 @@ pub type Entries = BTreeMap<Vec<u8>, Vec<u8>>;
 #[derive(Debug, Clone, Default)]
 pub struct Transaction {
     /// `None` deletes the key.
-    pub(super) changes: SortedMap<(&'static str, Vec<u8>), Option<Vec<u8>>>,
+    pub(super) changes: BTreeMap<(&'static str, Vec<u8>), Option<Vec<u8>>>,
     /// The event clock of the cursors in this transaction, or zero.
     pub(crate) event_clock: u64,
 }

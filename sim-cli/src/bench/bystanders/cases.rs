@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use serf_core::sorted::SharedSort;
 use serf_core::{Dissemination, Node};
 use serf_sim::World;
 
@@ -110,7 +109,7 @@ impl Roles {
         }
         let group = |first: usize| (first..nodes).step_by(one_in);
         let mut first = Vec::from_iter(group(FIRST_SICK).chain(root));
-        first.shared_sort();
+        first.sort();
         first.dedup();
         let mut groups = vec![first];
         if ailments.len() > 1 && !overlap {

@@ -1,8 +1,8 @@
 //! Measures what the healthy nodes of `bench bystanders` see of each other.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Event, Instant, MemberEvent, MemberEventKind};
 use serf_sim::check::{Check, Observation, Operation, Wants, What};
 
@@ -15,7 +15,7 @@ const PROMPT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 struct News {
     at: Instant,
-    known_to: SortedSet<usize>,
+    known_to: BTreeSet<usize>,
     last: Instant,
 }
 
@@ -23,7 +23,7 @@ impl News {
     fn new(at: Instant) -> Self {
         Self {
             at,
-            known_to: SortedSet::new(),
+            known_to: BTreeSet::new(),
             last: at,
         }
     }
@@ -38,13 +38,13 @@ impl News {
 /// A check that never fails. Times are in seconds, and infinite if something never happened.
 #[derive(Debug)]
 pub(super) struct Watch {
-    bystanders: SortedSet<usize>,
-    sick: SortedSet<usize>,
+    bystanders: BTreeSet<usize>,
+    sick: BTreeSet<usize>,
     /// By name, which is unique in these scenarios.
-    events: SortedMap<String, News>,
+    events: BTreeMap<String, News>,
     refused_events: usize,
-    queries: SortedMap<String, News>,
-    crashes: SortedMap<usize, Option<News>>,
+    queries: BTreeMap<String, News>,
+    crashes: BTreeMap<usize, Option<News>>,
     /// The times that a bystander has marked another as failed.
     pub(super) false_failures: u64,
     /// The times that a sick member has returned at a bystander.
@@ -56,9 +56,9 @@ impl Watch {
         Self {
             bystanders: roles.bystanders.iter().copied().collect(),
             sick: roles.sick.iter().copied().collect(),
-            events: SortedMap::new(),
+            events: BTreeMap::new(),
             refused_events: 0,
-            queries: SortedMap::new(),
+            queries: BTreeMap::new(),
             crashes: roles.killed.iter().map(|&node| (node, None)).collect(),
             false_failures: 0,
             returns: 0,

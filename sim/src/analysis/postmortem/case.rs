@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serf_core::sorted::SharedSort as _;
 use serf_core::{Cause, Event, MemberEvent, MemberEventKind, Name};
 
 use super::clocks::Clocks;
@@ -79,7 +78,7 @@ pub(super) fn all(witnesses: &[Witness], clocks: &Clocks) -> Vec<Case> {
     }
     let mut cases = Vec::new();
     for (member, mut entries) in about {
-        entries.shared_sort_by_key(|it| (it.at, it.witness));
+        entries.sort_by_key(|it| (it.at, it.witness));
         let mut builder = CaseBuilder {
             witnesses,
             clocks,
@@ -90,7 +89,7 @@ pub(super) fn all(witnesses: &[Witness], clocks: &Clocks) -> Vec<Case> {
         entries.iter().for_each(|it| builder.add(it));
         builder.close(None);
     }
-    cases.shared_sort_by(|one, other| one.accused_at.total_cmp(&other.accused_at));
+    cases.sort_by(|one, other| one.accused_at.total_cmp(&other.accused_at));
     cases
 }
 
@@ -248,7 +247,7 @@ impl CaseBuilder<'_> {
             let text = "no recorded node lists it as failed any more".to_owned();
             open.steps.push((at, text));
         }
-        open.steps.shared_sort_by_key(|step| step.0);
+        open.steps.sort_by_key(|step| step.0);
         let seconds = |at| self.clocks.seconds_of(at);
         let steps = open.steps.into_iter();
         self.cases.push(Case {

@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use serf_core::sorted::SharedSort as _;
 use serf_core::{Event, MemberEventKind, Name};
 
 use super::clocks::Clocks;
@@ -107,11 +106,11 @@ impl Evidence {
                 all.add_deliveries(source, &sources);
             }
         }
-        all.contacts.shared_sort_by(|a, b| a.at.total_cmp(&b.at));
-        all.suspicions.shared_sort_by(|a, b| a.at.total_cmp(&b.at));
-        all.refutations.shared_sort_by(|a, b| a.0.total_cmp(&b.0));
+        all.contacts.sort_by(|a, b| a.at.total_cmp(&b.at));
+        all.suspicions.sort_by(|a, b| a.at.total_cmp(&b.at));
+        all.refutations.sort_by(|a, b| a.0.total_cmp(&b.0));
         all.verdicts
-            .shared_sort_by(|a, b| a.suspected.total_cmp(&b.suspected));
+            .sort_by(|a, b| a.suspected.total_cmp(&b.suspected));
         all
     }
 

@@ -6,8 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use serf_core::sorted::SharedSort as _;
-
 use super::case::{Case, Condition};
 use super::evidence::{Evidence, Verdict};
 use super::fit::{dials, host_fault, partition};
@@ -64,7 +62,7 @@ pub(super) fn infer(evidence: &Evidence, cases: &[Case]) -> Vec<Outage> {
             outage.kind = Kind::Crash;
         }
     }
-    outages.shared_sort_by(|one, other| one.from.total_cmp(&other.from));
+    outages.sort_by(|one, other| one.from.total_cmp(&other.from));
     outages
 }
 

@@ -1,8 +1,8 @@
 //! Follows each event, query, write and direct message to the nodes that should get it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Answer, CommandId, Event, Instant, LamportTime, Name, QueryKey, StateScope};
 
 use super::filters::addressed;
@@ -117,7 +117,7 @@ pub(crate) struct Arrivals {
     /// In the order in which they began.
     pub(crate) journeys: Vec<Journey>,
     /// The positions of those that were open at the last sample, or have begun since.
-    open: SortedMap<Key, Vec<usize>>,
+    open: BTreeMap<Key, Vec<usize>>,
     writes: Writes,
     /// Whether refused work has a journey too.
     pub(crate) counts_refusals: bool,

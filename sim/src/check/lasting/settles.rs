@@ -1,8 +1,8 @@
 //! While a network fault stays as it is, views settle and work arrives.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serf_core::sorted::SortedSet;
 use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Side};
 
 use super::arrivals::{Arrivals, Journey, WorkKind};
@@ -275,7 +275,7 @@ const fn changes_cluster(operation: Operation) -> bool {
 }
 
 fn judge_views(world: &World, graph: &Graph) -> Verdict {
-    let mut judged = SortedSet::new();
+    let mut judged = BTreeSet::new();
     for (observer, node) in world.nodes() {
         let is_cut_off = graph.is_alone(observer) && node.reachability().side == Side::CutOff;
         let is_excused = world.excuses(Duty::View, is_cut_off.then_some(Excuse::ReportsCutOff));

@@ -1,6 +1,6 @@
 //! Decides whether a node has a key-value write, by the value that it shows.
 
-use serf_core::sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::world::World;
 
@@ -18,7 +18,7 @@ pub(in crate::check) struct Write {
 
 /// The values of each key, in the order in which they were written. `None` is a deletion.
 #[derive(Debug, Clone, Default)]
-pub(in crate::check) struct Writes(SortedMap<(Owner, String), Vec<Option<String>>>);
+pub(in crate::check) struct Writes(BTreeMap<(Owner, String), Vec<Option<String>>>);
 
 impl Writes {
     pub(in crate::check) fn add(

@@ -1,6 +1,7 @@
 //! A receiver with a full queue makes senders wait or fail, and loses nothing.
 
-use serf_core::sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use serf_core::{CommandId, Event, Instant, StreamFailure};
 
 use crate::check::{Check, Observation, Phase, Tally, Verdict, What};
@@ -19,7 +20,7 @@ use crate::world::World;
 #[derive(Debug, Clone, Default)]
 pub struct Backpressure {
     /// When each message was sent, by sending node and command.
-    in_flight: SortedMap<(usize, CommandId), Instant>,
+    in_flight: BTreeMap<(usize, CommandId), Instant>,
     refused: u64,
 }
 

@@ -1,10 +1,9 @@
 //! Which past events a restarted or joining node must, and must not, deliver.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use serf_core::Instant;
-use serf_core::sorted::SortedMap;
 
 use crate::check::{
     Account, Claim, Ledger, Observation, Operation, Sent, Standing, Stated, Terms, Verdict, What,
@@ -29,11 +28,11 @@ pub(super) struct CatchUp {
     /// Oldest first.
     pending: VecDeque<Return>,
     /// The sorted ids of the events that each node declined by joining without replay.
-    declined: SortedMap<usize, Vec<usize>>,
+    declined: BTreeMap<usize, Vec<usize>>,
     /// The node that started last, and when.
     fresh: Option<(usize, Instant)>,
     /// When each node last joined without replay, which skips earlier events for good.
-    pub(super) joined: SortedMap<usize, Instant>,
+    pub(super) joined: BTreeMap<usize, Instant>,
     /// The nodes whose snapshot shows that they have been in a cluster.
     resumed: NodeSet,
     pub(super) returns: u64,

@@ -1,10 +1,9 @@
 //! Every accepted user event is delivered once and in order, or reported as missed.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use serf_core::snapshot::State;
-use serf_core::sorted::SortedMap;
 use serf_core::{Event, Instant, LamportTime, UserEvent};
 
 use super::catch_up::{CatchUp, SPREAD_TIME};
@@ -40,7 +39,7 @@ pub struct Delivery {
     /// The number of events older than `SPREAD_TIME`, and their highest Lamport time.
     spread: (usize, Option<LamportTime>),
     /// The event clock of each node's snapshot. The node cannot tell which earlier events it delivered.
-    restored: SortedMap<usize, Option<u64>>,
+    restored: BTreeMap<usize, Option<u64>>,
     deliveries: u64,
     judged: u64,
     missed: u64,

@@ -1,8 +1,8 @@
 //! The failure detector's timeouts, confirmations and health score follow Lifeguard.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{
     Cause, Dissemination, Event, Instant, MemberEvent, MemberEventKind, Name, Node, Params,
 };
@@ -31,7 +31,7 @@ const MAX_PINGS: u64 = 32;
 #[derive(Debug, Clone, Default)]
 pub struct Suspicions {
     /// By observer, suspect and incarnation.
-    open: SortedMap<(usize, Name, u32), OpenSuspicion>,
+    open: BTreeMap<(usize, Name, u32), OpenSuspicion>,
     /// By node: the local start of the current round, the pings before it, and all pings.
     rounds: [(Instant, u64, u64); FOLLOWED_NODES],
     /// By node: whether it has had a root since it started.

@@ -1,9 +1,9 @@
 //! Every query ends in time, and accounts for every member that it addressed.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use regex::Regex;
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Answer, Instant, Member, Name, Node, QueryKey, QueryParams, QuerySummary, Status};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
@@ -24,7 +24,7 @@ const TIMEOUT_INTERVALS: u32 = 16;
 /// A query is not judged if its requester stops first. Scenarios with queries enable this check.
 #[derive(Debug, Clone, Default)]
 pub struct QueryOutcomes {
-    open: SortedMap<(usize, QueryKey), Open>,
+    open: BTreeMap<(usize, QueryKey), Open>,
     sent: u64,
     judged: u64,
     complete: u64,
@@ -38,9 +38,9 @@ struct Open {
     timeout: Option<Duration>,
     /// What could explain a silent member, when the query was sent.
     excuse: Option<Excuse>,
-    addressed: SortedSet<Name>,
-    answered: SortedSet<Name>,
-    silent: SortedSet<Name>,
+    addressed: BTreeSet<Name>,
+    answered: BTreeSet<Name>,
+    silent: BTreeSet<Name>,
     acks: usize,
     responses: usize,
 }
@@ -88,7 +88,7 @@ impl Open {
 }
 
 /// Returns the live members that pass the filters. A filter that only Go's syntax allows passes none.
-fn addressed(requester: Option<&Node>, params: &QueryParams) -> SortedSet<Name> {
+fn addressed(requester: Option<&Node>, params: &QueryParams) -> BTreeSet<Name> {
     let patterns = params.filter_tags.iter();
     let patterns: Vec<_> = patterns.map(|(key, it)| (key, Regex::new(it))).collect();
     let passes = |member: &Member| {

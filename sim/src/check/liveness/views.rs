@@ -1,8 +1,8 @@
 //! Member lists converge after the last fault, and repair leaves no difference behind.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Instant, Member, Node, Status};
 
 use crate::check::{Check, Tally, Verdict};
@@ -17,7 +17,7 @@ use crate::world::{Duty, Excuse, Truth, World};
 #[derive(Debug, Clone, Default)]
 pub struct Agreement {
     bound: Option<Duration>,
-    wrong_since: SortedMap<usize, Instant>,
+    wrong_since: BTreeMap<usize, Instant>,
     comparisons: u64,
 }
 
@@ -84,7 +84,7 @@ pub struct Differences {
     /// Each node's member checksum, and when it last changed.
     digests: Vec<(u64, Instant)>,
     /// The nodes that lack an update, and that most others do not list. Their time begins once they are listed.
-    unlisted: SortedSet<usize>,
+    unlisted: BTreeSet<usize>,
     comparisons: u64,
 }
 
@@ -139,7 +139,7 @@ impl Check for Differences {
             let (digest, since) = *self.digests.get(index).filter(|it| it.0 != 0)?;
             (since + bound < world.now()).then_some((digest, (index, node)))
         });
-        let views: SortedMap<_, _> = unchanged.collect();
+        let views: BTreeMap<_, _> = unchanged.collect();
         for &(one, ahead) in views.values().take(MAX_VIEWS) {
             for &(other, behind) in views.values().take(MAX_VIEWS).filter(|it| it.0 != one) {
                 if world.lists_alive(one, other)

@@ -1,9 +1,9 @@
 //! Follows all work of one kind to its deadline, and keeps the account of it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Answer, Event, Instant, Name, StateScope};
 
 use super::work::{Key, Work};
@@ -27,8 +27,8 @@ pub(crate) struct Book {
     /// What its obligations count as, unless it only measures.
     duty: Option<Duty>,
     /// The work that some node owes, by serial number. That is also the order of the deadlines.
-    open: SortedMap<u64, Work>,
-    by_key: SortedSet<(Key, u64)>,
+    open: BTreeMap<u64, Work>,
+    by_key: BTreeSet<(Key, u64)>,
     writes: Writes,
     /// The deadline, the serial number and the node of the violation in the account.
     first_missed: Option<(Instant, u64, usize)>,
@@ -57,8 +57,8 @@ impl Book {
             kind,
             bound,
             duty,
-            open: SortedMap::new(),
-            by_key: SortedSet::new(),
+            open: BTreeMap::new(),
+            by_key: BTreeSet::new(),
             writes: Writes::default(),
             first_missed: None,
             sent: 0,

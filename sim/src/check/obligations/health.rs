@@ -1,8 +1,8 @@
 //! Which nodes were healthy, and which paths were good, judged by the delay and loss that they really had.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Event, Instant, MemberEventKind};
 
 use super::keys::Keys;
@@ -39,9 +39,9 @@ pub(super) struct Health {
     networks: History<Network>,
     keys: Keys,
     /// When each node last had a narrow uplink, a NAT, a drifting clock or a full queue.
-    impaired: SortedMap<usize, Instant>,
+    impaired: BTreeMap<usize, Instant>,
     /// When a node has last gained a member, by both of them.
-    joins: SortedMap<(usize, usize), Instant>,
+    joins: BTreeMap<(usize, usize), Instant>,
 }
 
 /// Returns how long a node or a path may need to recover from a fault of its own.
@@ -60,8 +60,8 @@ impl Health {
             except,
             networks: History::new(HORIZON),
             keys: Keys::default(),
-            impaired: SortedMap::new(),
-            joins: SortedMap::new(),
+            impaired: BTreeMap::new(),
+            joins: BTreeMap::new(),
         }
     }
 

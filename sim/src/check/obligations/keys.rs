@@ -1,7 +1,8 @@
 //! When two nodes last could not read each other's packets.
 
+use std::collections::BTreeMap;
+
 use serf_core::keyring::Keyring;
-use serf_core::sorted::SortedMap;
 use serf_core::{Instant, Node};
 
 use crate::check::phase::are_compatible;
@@ -11,9 +12,9 @@ use crate::world::World;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Keys {
     /// The last known keyring of each node, and since when it has had that.
-    rings: SortedMap<usize, (Keyring, Instant)>,
+    rings: BTreeMap<usize, (Keyring, Instant)>,
     /// Until when two nodes have lacked a common key, by both of them in ascending order.
-    lacked_until: SortedMap<(usize, usize), Instant>,
+    lacked_until: BTreeMap<(usize, usize), Instant>,
 }
 
 impl Keys {

@@ -9,10 +9,10 @@
 //!
 //! Nothing else counts: neither loss, latency, load, a fault of a third node, nor a report of the loss.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serf_core::Instant;
-use serf_core::sorted::{SharedSort as _, SortedMap};
 
 use super::{Claim, History, Standing, Terms};
 use crate::check::{Graph, Observation, Operation, What, WorkKind};
@@ -33,7 +33,7 @@ pub(crate) struct Stated {
     /// When a node has stopped or started, if the graph does not show that yet.
     stale_since: Option<Instant>,
     /// When each node last began to leave.
-    leaves: SortedMap<usize, Instant>,
+    leaves: BTreeMap<usize, Instant>,
     /// Whether an outage of a probe interval ends a query that has just been sent, however long its bound is.
     outages_end_queries: bool,
 }
@@ -45,7 +45,7 @@ impl Stated {
             except,
             paths: History::new(longest.max(LONGEST_PROBE).saturating_mul(BOUNDS_REMEMBERED)),
             stale_since: Some(Instant::ZERO),
-            leaves: SortedMap::new(),
+            leaves: BTreeMap::new(),
             outages_end_queries: false,
         }
     }
@@ -183,7 +183,7 @@ impl Terms for Stated {
 
 /// Returns the time for which at least one of the gaps lasts. Work that waits for two of them at once waits only once.
 fn covered_time(mut gaps: Vec<Gap>) -> Duration {
-    gaps.shared_sort_by_key(|gap| gap.from);
+    gaps.sort_by_key(|gap| gap.from);
     let mut total = Duration::ZERO;
     let mut reached = Instant::ZERO;
     for gap in gaps {

@@ -1,9 +1,9 @@
 //! A wrong wall clock is reported, and cannot make a cluster key unwritable.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Event, Instant, StateScope};
 
 use super::cluster_keys::copy_at;
@@ -33,11 +33,11 @@ const ROUNDING: Duration = Duration::from_secs(1);
 /// a `wall_clock` fault enable this check.
 #[derive(Debug, Clone, Default)]
 pub struct ClockSkew {
-    keys: SortedMap<String, Key>,
+    keys: BTreeMap<String, Key>,
     /// The highest wall time of any write.
     latest_wall_time: Duration,
     /// The local time of each node's last report.
-    reported: SortedMap<usize, Instant>,
+    reported: BTreeMap<usize, Instant>,
     /// Whether the acting node's copy has changed. Its report follows before it waits.
     changed: bool,
     reports: u64,
@@ -47,17 +47,17 @@ pub struct ClockSkew {
 #[derive(Debug, Clone, Default)]
 struct Key {
     /// The wall time at which each value was written, or `None` if it was written twice.
-    written: SortedMap<String, Option<Duration>>,
+    written: BTreeMap<String, Option<Duration>>,
     /// The values that were more than a minute ahead of some node's clock when they were written or replaced.
-    ahead: SortedSet<String>,
+    ahead: BTreeSet<String>,
     /// The value of the latest write.
     latest: Option<String>,
     /// Whether a node has written the key without showing the latest write.
     has_concurrent_writes: bool,
     /// The offsets of the writers' wrong clocks.
-    offsets: SortedSet<i64>,
+    offsets: BTreeSet<i64>,
     /// By node: the value that it shows, and those that it has shown.
-    shown: SortedMap<usize, (Option<String>, SortedSet<String>)>,
+    shown: BTreeMap<usize, (Option<String>, BTreeSet<String>)>,
 }
 
 impl ClockSkew {
@@ -116,7 +116,7 @@ impl Check for ClockSkew {
                 let leads = clocks.any(|it| it + MAX_SKEW < wall_time);
                 let is_wrong = u128::from(host.wall_offset.unsigned_abs()) > MAX_SKEW.as_millis();
                 let writes = batch.iter().filter(|it| it.2.is_none());
-                for (key, text) in SortedMap::from_iter(writes.map(|it| (it.0, it.1))) {
+                for (key, text) in BTreeMap::from_iter(writes.map(|it| (it.0, it.1))) {
                     if copy_at(seen.world, node).get(key) != text {
                         bail!("node {node}'s write of {key} had no effect there");
                     }

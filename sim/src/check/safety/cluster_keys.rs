@@ -1,9 +1,9 @@
 //! Compares each node's copy of the cluster's keys with the list of all writes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{ClusterState, Event, Instant, StateScope};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
@@ -21,7 +21,7 @@ use crate::world::World;
 /// Scenarios with `state.cluster` work enable this check.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterKeys {
-    keys: SortedMap<String, History>,
+    keys: BTreeMap<String, History>,
     comparisons: u64,
     /// Each write can push the hybrid clock a microsecond ahead of real time.
     tolerance: Duration,
@@ -31,7 +31,7 @@ pub struct ClusterKeys {
 struct History {
     writes: Vec<Write>,
     /// By node: the time of the latest write that it has shown or made.
-    floors: SortedMap<usize, Instant>,
+    floors: BTreeMap<usize, Instant>,
     /// Whether a node with a wrong wall clock has written the key.
     skewed: bool,
     /// The number of writes that had been made when nodes were last found to agree.

@@ -1,6 +1,7 @@
 //! Compares the outcome of a leave with what the other nodes know.
 
-use serf_core::sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use serf_core::{Node, Status};
 
 use crate::check::{Check, Observation, Operation, Tally, Verdict, What};
@@ -12,7 +13,7 @@ use crate::world::World;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Departures {
     /// The other processes when each leave began.
-    at_start: SortedMap<usize, Vec<Process>>,
+    at_start: BTreeMap<usize, Vec<Process>>,
     judged: u64,
 }
 

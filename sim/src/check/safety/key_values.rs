@@ -1,9 +1,9 @@
 //! Compares each node's copy of the key-value states with a plain model.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Event, Instant, MemberEventKind, Name, NodeState, StateScope, StateWrites};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
@@ -24,7 +24,7 @@ use crate::world::World;
 #[derive(Debug, Clone, Default)]
 pub struct KeyValues {
     /// By member: one history for each process that wrote under its name.
-    histories: SortedMap<Name, SortedMap<Process, History>>,
+    histories: BTreeMap<Name, BTreeMap<Process, History>>,
     comparisons: u64,
 }
 
@@ -33,7 +33,7 @@ struct History {
     /// The empty map, then the map after each write.
     models: Vec<(Instant, Model)>,
     /// By observer: the shortest prefix that explains what it has shown so far.
-    prefixes: SortedMap<usize, usize>,
+    prefixes: BTreeMap<usize, usize>,
     /// The number of writes that were held to the settling time.
     converged: usize,
 }
@@ -45,7 +45,7 @@ fn process(world: &World, node: usize) -> Process {
     (world.hosts[node].started, node, world.hosts[node].starts)
 }
 
-type Model = SortedMap<Arc<str>, Value>;
+type Model = BTreeMap<Arc<str>, Value>;
 
 #[derive(Debug, Clone)]
 struct Value {
@@ -193,7 +193,7 @@ impl Check for KeyValues {
     }
 
     fn tally(&self) -> Tally {
-        let all = || self.histories.values().flat_map(SortedMap::values);
+        let all = || self.histories.values().flat_map(BTreeMap::values);
         let sum = |count: fn(&History) -> usize| all().map(count).sum::<usize>() as u64;
         vec![
             ("writes", sum(|it| it.models.len() - 1)),

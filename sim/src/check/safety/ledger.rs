@@ -1,11 +1,11 @@
 //! A record of every accepted user event and of the nodes that delivered it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::iter::successors;
 use std::ops::Range;
 use std::time::Duration;
 
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Instant, LamportTime, UserEvent};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -21,9 +21,9 @@ pub(crate) struct Ledger {
     /// In sending order. An event's id is its index.
     pub(crate) events: Vec<Sent>,
     /// Lamport time, content hash and id of each event.
-    index: SortedSet<(LamportTime, u64, usize)>,
+    index: BTreeSet<(LamportTime, u64, usize)>,
     /// The newest event of each sender and start count.
-    newest: SortedMap<(usize, u64), usize>,
+    newest: BTreeMap<(usize, u64), usize>,
 }
 
 #[derive(Debug, Clone, Default)]

@@ -1,6 +1,7 @@
 //! Member events describe every change of a node's member list.
 
-use serf_core::sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use serf_core::{
     Cause, Event, Instant, Member, MemberEvent, MemberEventKind as Kind, Name, Node, Status,
 };
@@ -19,9 +20,9 @@ const FOLLOWED_NODES: usize = 16;
 #[derive(Debug, Clone, Default)]
 pub struct MemberEvents {
     /// By node; `None` until the node first waits.
-    lists: [Option<SortedMap<Name, Member>>; FOLLOWED_NODES],
+    lists: [Option<BTreeMap<Name, Member>>; FOLLOWED_NODES],
     /// By node and member: the local time at which it failed or left, and which it did.
-    gone_since: SortedMap<(usize, Name), (Instant, Status)>,
+    gone_since: BTreeMap<(usize, Name), (Instant, Status)>,
     events: u64,
     reaped: u64,
 }
@@ -34,7 +35,7 @@ fn status(member: &Member) -> Status {
     }
 }
 
-fn apply(list: &mut SortedMap<Name, Member>, event: &MemberEvent) -> Verdict {
+fn apply(list: &mut BTreeMap<Name, Member>, event: &MemberEvent) -> Verdict {
     use Status::*;
 
     let name = event.member.name();
@@ -55,7 +56,7 @@ fn apply(list: &mut SortedMap<Name, Member>, event: &MemberEvent) -> Verdict {
     }
 }
 
-fn compare(list: &SortedMap<Name, Member>, node: &Node) -> Verdict {
+fn compare(list: &BTreeMap<Name, Member>, node: &Node) -> Verdict {
     // The node finds a member by its hash, which is cheaper than a search of the list.
     for (name, copy) in list {
         let Some(member) = node.member(name) else {
@@ -164,7 +165,7 @@ mod tests {
             member: node.local(),
             cause: Cause::Announced,
         };
-        let mut list = SortedMap::new();
+        let mut list = BTreeMap::new();
         assert!(compare(&list, node).is_err());
         assert_eq!(apply(&mut list, &join), Ok(()));
         assert_eq!(compare(&list, node), Ok(()));

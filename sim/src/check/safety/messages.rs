@@ -1,8 +1,8 @@
 //! Compares the direct messages that arrive with those that were sent.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{CommandId, Event, Instant, MemberEventKind};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
@@ -19,9 +19,9 @@ const GRACE: Duration = Duration::from_secs(1);
 /// Scenarios with `message` work enable this check.
 #[derive(Debug, Clone, Default)]
 pub struct Messages {
-    by_content: SortedMap<Content, Counts>,
+    by_content: BTreeMap<Content, Counts>,
     /// By sending node and its start count, and by command.
-    in_flight: SortedMap<(usize, u64), SortedMap<CommandId, Flight>>,
+    in_flight: BTreeMap<(usize, u64), BTreeMap<CommandId, Flight>>,
 }
 
 #[derive(Debug, Clone)]
@@ -39,7 +39,7 @@ struct Counts {
     sent: u64,
     acknowledged: u64,
     /// By receiving node and its start count.
-    delivered: SortedMap<(usize, u64), u64>,
+    delivered: BTreeMap<(usize, u64), u64>,
 }
 
 impl Check for Messages {

@@ -1,9 +1,8 @@
 //! Each member answers a query at most once, and optionally by a deadline.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Answer, Instant, Name, QueryKey, QueryParams};
 
 use crate::check::{Check, Observation, Tally, Verdict, What};
@@ -19,9 +18,9 @@ use crate::world::{Duty, Excuse, Symptom, World};
 pub struct Queries {
     within: Option<Duration>,
     /// By requester and key.
-    sent: SortedMap<(usize, QueryKey), Query>,
+    sent: BTreeMap<(usize, QueryKey), Query>,
     /// All names that nodes ever had.
-    names: SortedSet<Name>,
+    names: BTreeSet<Name>,
     /// Queries before their deadline, oldest first.
     pending: VecDeque<(usize, QueryKey)>,
     answers: u64,
@@ -34,9 +33,9 @@ struct Query {
     at: Instant,
     name: String,
     params: QueryParams,
-    acked: SortedSet<Name>,
+    acked: BTreeSet<Name>,
     /// When each member first responded.
-    responded: SortedMap<Name, Instant>,
+    responded: BTreeMap<Name, Instant>,
 }
 
 impl Query {
@@ -135,7 +134,7 @@ impl Check for Queries {
             }
             let responses = query.responded.iter();
             let took = responses.map(|(name, it)| (name, it.since(*at)));
-            let in_time: SortedMap<_, _> = took.filter(|it| it.1 <= bound).collect();
+            let in_time: BTreeMap<_, _> = took.filter(|it| it.1 <= bound).collect();
             for node in world.running().filter(bound_by) {
                 let peer = world.name(node);
                 let acked = !query.params.request_ack || query.acked.contains(peer);

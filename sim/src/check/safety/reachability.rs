@@ -1,9 +1,8 @@
 //! Whether a member was reachable throughout the time before it was declared failed.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Event, Instant, Wire};
 
 use crate::check::{NetworkChange, Observation, Operation, What};
@@ -19,11 +18,11 @@ pub(super) struct Reachability {
     /// Each state of the network with its start, oldest first.
     history: VecDeque<(Instant, Network)>,
     /// When each node's health or keys last changed.
-    changed: SortedMap<usize, Instant>,
+    changed: BTreeMap<usize, Instant>,
     /// Nodes that have had a narrow uplink, whose queue outlasts the fault.
     narrowed: BTreeSet<usize>,
     /// Results of `majority_since` since the last operation, by member and the size of its cluster.
-    majorities: SortedMap<(usize, u32), Instant>,
+    majorities: BTreeMap<(usize, u32), Instant>,
 }
 
 impl Reachability {

@@ -19,8 +19,6 @@ mod select;
 
 use std::collections::BTreeMap;
 
-use serf_core::sorted::SharedSort as _;
-
 #[cfg(feature = "internal")]
 pub(crate) use moment::Moment;
 pub(crate) use obstacle::Obstacle;
@@ -148,8 +146,7 @@ impl Chain {
 
     /// Sorts the steps, merges repeated attempts, and bounds the length.
     pub(crate) fn condense(&mut self) {
-        self.steps
-            .shared_sort_by(|one, other| one.at.total_cmp(&other.at));
+        self.steps.sort_by(|one, other| one.at.total_cmp(&other.at));
         for step in std::mem::take(&mut self.steps) {
             match self.steps.iter_mut().find(|first| step.is_repeat_of(first)) {
                 Some(first) => {

@@ -4,7 +4,6 @@ use std::ops::RangeInclusive;
 
 use serf_core::Instant;
 use serf_core::message::Message;
-use serf_core::sorted::SharedSort as _;
 
 use super::dissect::{self, Content};
 use super::{Chain, MAX_STEPS, Obstacle, Step};
@@ -33,9 +32,9 @@ impl Moment {
     /// Returns the packets. If they are too many, those that were hindered have priority.
     pub(crate) fn chain(&self, world: &World) -> Chain {
         let mut steps = self.steps.clone();
-        steps.shared_sort_by_key(|step| !step.is_hindered());
+        steps.sort_by_key(|step| !step.is_hindered());
         steps.truncate(MAX_STEPS);
-        steps.shared_sort_by(|one, other| one.at.total_cmp(&other.at));
+        steps.sort_by(|one, other| one.at.total_cmp(&other.at));
         let nodes = steps
             .iter()
             .flat_map(|step| step.to.into_iter().chain([step.node]));

@@ -1,8 +1,7 @@
 //! The check that records the packets of one symptom, and what became of each.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use serf_core::sorted::SortedMap;
 use serf_core::{Answer, Event, MemberEventKind};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -42,11 +41,11 @@ pub(crate) struct Recording {
     /// When the event or the query was sent.
     pub(super) began: f64,
     /// When each node delivered it.
-    pub(super) delivered: SortedMap<usize, f64>,
+    pub(super) delivered: BTreeMap<usize, f64>,
     /// When the event was delivered, the response received, or the member marked as failed.
     pub(super) ended: Option<f64>,
     /// The first node that suspected the member at each incarnation, and when.
-    suspicions: SortedMap<u32, (usize, f64)>,
+    suspicions: BTreeMap<u32, (usize, f64)>,
     /// The one of them that led to the failure.
     pub(super) suspicion: Option<(usize, f64)>,
     /// What the nodes of the symptom did: refutations, a report of the loss, or the end of a query.
@@ -54,7 +53,7 @@ pub(crate) struct Recording {
     /// The crashes and pauses of all nodes.
     pub(super) stops: Vec<Step>,
     /// The datagrams in flight, by sender, receiver and hash.
-    in_flight: SortedMap<(usize, usize, u64), VecDeque<usize>>,
+    in_flight: BTreeMap<(usize, usize, u64), VecDeque<usize>>,
     /// The key of the last datagram in `in_flight`.
     last_sent: (usize, usize, u64),
     handled: Option<Handled>,
@@ -68,13 +67,13 @@ impl Recording {
             relevance: Relevance::new(symptom),
             packets: Vec::new(),
             began: 0.0,
-            delivered: SortedMap::new(),
+            delivered: BTreeMap::new(),
             ended: None,
-            suspicions: SortedMap::new(),
+            suspicions: BTreeMap::new(),
             suspicion: None,
             notes: Vec::new(),
             stops: Vec::new(),
-            in_flight: SortedMap::new(),
+            in_flight: BTreeMap::new(),
             last_sent: (0, 0, 0),
             handled: None,
         }

@@ -1,7 +1,8 @@
 //! Decides whether the content of a packet concerns a symptom, and in which role.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serf_core::message::Message;
-use serf_core::sorted::{SortedMap, SortedSet};
 
 use super::dissect::{Content, Route, covers, name_hash};
 use crate::world::{Symptom, World};
@@ -40,11 +41,11 @@ pub(super) struct Relevance {
     /// The bytes with which it begins in the native format. They reveal it inside any message.
     signature: Vec<u8>,
     /// The hashes of the fragmented payloads that contain it.
-    fragmented: SortedSet<u64>,
+    fragmented: BTreeSet<u64>,
     /// The node on whose behalf a probe runs, by sender and sequence number.
-    probes: SortedMap<(usize, u32), usize>,
+    probes: BTreeMap<(usize, u32), usize>,
     /// The node that has last asked each helper for a probe.
-    helpers: SortedMap<usize, usize>,
+    helpers: BTreeMap<usize, usize>,
 }
 
 impl Relevance {
@@ -53,9 +54,9 @@ impl Relevance {
             symptom,
             name: None,
             signature: Vec::new(),
-            fragmented: SortedSet::new(),
-            probes: SortedMap::new(),
-            helpers: SortedMap::new(),
+            fragmented: BTreeSet::new(),
+            probes: BTreeMap::new(),
+            helpers: BTreeMap::new(),
         }
     }
 

@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use serf_core::Instant;
-use serf_core::sorted::SharedSort as _;
 
 use crate::chronicle::Chain;
 use crate::chronicle::chain::Moment;
@@ -68,7 +67,7 @@ impl Inevitability {
                 decided = middle;
             }
         }
-        shares.shared_sort_by_key(|(at, _)| *at);
+        shares.sort_by_key(|(at, _)| *at);
         let moment = Some((open, decided));
         Some(Self { shares, moment })
     }

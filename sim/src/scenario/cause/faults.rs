@@ -3,8 +3,6 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use serf_core::sorted::SharedSort as _;
-
 use crate::check::settling_time;
 use crate::scenario::format::model::Model;
 use crate::scenario::report::{ALSO_VIOLATED, Report};
@@ -41,7 +39,7 @@ impl Model {
         prefer(&mut suspects, |nth| place_of_node(nth).is_some());
         suspects.sort_by_cached_key(|&nth| (place_of_node(nth), Reverse(self.faults[nth].at)));
         suspects.truncate(SUSPECTS);
-        suspects.shared_sort_by_key(|&nth| (self.faults[nth].at, nth));
+        suspects.sort_by_key(|&nth| (self.faults[nth].at, nth));
         suspects
     }
 

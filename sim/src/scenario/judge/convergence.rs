@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use serf_core::sorted::SharedSort as _;
 use serf_core::{Event, Instant, Member, MemberEventKind};
 
 use crate::check::{Account, Check, Observation, Verdict, What, describe};
@@ -98,7 +97,7 @@ impl Model {
         let changed = world.now() + self.changing_until();
         let mut later = Vec::from_iter(self.hindrances().map(|it| Hindrance::new(it, world)));
         later.retain(|fault| fault.restart() > changed);
-        later.shared_sort_by_key(|fault| fault.from);
+        later.sort_by_key(|fault| fault.from);
         if !later.is_empty() {
             world.check(Convergence {
                 bound: bound.0,

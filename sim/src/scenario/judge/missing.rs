@@ -1,6 +1,7 @@
 //! `expect.missing_at_once`: a limit on the members that a view lacks at one moment.
 
-use serf_core::sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use serf_core::{Event, MemberEventKind};
 
 use super::evidence::listed;
@@ -126,7 +127,7 @@ impl Check for Missing {
             self.members.insert(node);
         }
         // Equal views share one count.
-        let mut counts = SortedMap::new();
+        let mut counts = BTreeMap::new();
         for node in joined {
             let view = world.node(node).map(|own| own.view_digest());
             let count = *counts

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use serf_core::sorted::SharedSort as _;
-
 use super::convergence::Convergence;
 use super::evidence::{Evidence, convergence, listed};
 use crate::Failure;
@@ -29,7 +27,7 @@ impl Model {
             it.iter()
                 .any(|&node| world.hosts[node].disturbed + JOINING <= world.now())
         });
-        groups.shared_sort();
+        groups.sort();
         let network = Truth::of(world);
         let firsts = Vec::from_iter(groups.iter().map(|it| it[0]));
         let connects = |one, other| one != other && network.connects(one, other);

@@ -1,7 +1,6 @@
 //! The verdict on a run. Each expectation has its own, and the earliest violation is the failure of the run.
 
 use serf_core::Instant;
-use serf_core::sorted::SharedSort as _;
 
 use super::evidence::Evidence;
 use super::presence::require_presence;
@@ -129,7 +128,7 @@ fn violations(world: &World, all: &[Evidence]) -> Option<Failure> {
         .iter()
         .filter_map(|one| Some((&one.expected, one.account.violation.as_ref()?)));
     let mut violations = Vec::from_iter(violations);
-    violations.shared_sort_by_key(|(_, violation)| violation.at);
+    violations.sort_by_key(|(_, violation)| violation.at);
     let ((expected, first), later) = violations.split_first()?;
     let mut found = first.found.clone();
     for (

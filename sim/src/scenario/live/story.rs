@@ -1,7 +1,5 @@
 //! Describes in sentences what has happened to one node of a live run.
 
-use serf_core::sorted::SharedSort as _;
-
 use super::Live;
 use crate::chronicle::{Hop, Ripples, UpdateKind};
 
@@ -43,7 +41,7 @@ impl Live {
                 }
             }
         }
-        lines.shared_sort_by(|one, other| one.0.total_cmp(&other.0));
+        lines.sort_by(|one, other| one.0.total_cmp(&other.0));
         lines
     }
 

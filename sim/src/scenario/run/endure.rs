@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
-use serf_core::sorted::SharedSort as _;
 use serf_core::{QueryParams, StateScope, StateWrites};
 
 use super::heal::heal;
@@ -220,7 +219,7 @@ fn arrange(mut nodes: Vec<usize>, rng: &mut ChaCha8Rng) -> Vec<usize> {
         }
         1 => {
             let stride = pick(&[2, 3, 5], rng);
-            nodes.shared_sort_by_key(|node| node % stride);
+            nodes.sort_by_key(|node| node % stride);
         }
         _ => nodes.sort_by_cached_key(|_| below(rng, u64::MAX)),
     }

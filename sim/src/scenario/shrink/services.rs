@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use serf_core::sorted::SharedSort as _;
-
 use crate::scenario::format::fault::Fault;
 use crate::scenario::format::model::Model;
 use crate::scenario::format::plan::draws;
@@ -25,7 +23,7 @@ impl Model {
     pub fn list_faults(&self, seed: u64, origin: Duration) -> Vec<String> {
         let names = self.names();
         let mut faults = Vec::from_iter(&self.faults);
-        faults.shared_sort_by_key(|fault| fault.at);
+        faults.sort_by_key(|fault| fault.at);
         let seconds = |time: Duration| format!("{:.3}s", (origin + time).as_secs_f64());
         let lines = faults.into_iter().map(|fault| {
             let from = seconds(fault.at.0);

@@ -1,9 +1,9 @@
 //! One round of pauses: injects them, and attributes each suspicion to its pause.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serf_core::Instant;
-use serf_core::sorted::{SharedSort as _, SortedMap};
 
 use super::bench::{AFTERMATH, Bench, SECOND, Silence};
 use super::estimate::{Outcome, Sample};
@@ -36,7 +36,7 @@ struct Pause {
 }
 
 /// The pauses of a round, by node and start.
-type Pauses = SortedMap<(usize, Instant), Pause>;
+type Pauses = BTreeMap<(usize, Instant), Pause>;
 
 impl Bench<'_> {
     /// Runs the cluster with its work and its recurring faults, and returns for how many seconds. Adds
@@ -122,7 +122,7 @@ impl Bench<'_> {
                 after += gap(mean_gap, &mut self.rng);
             }
         }
-        drawn.shared_sort_by_key(|(after, ..)| *after);
+        drawn.sort_by_key(|(after, ..)| *after);
         for (after, node, pause) in drawn {
             let start = world.now() + after;
             // A node that is paused cannot pause again.

@@ -1,6 +1,7 @@
 //! Records each suspicion: when it began, and when it was refuted or ended in a failure.
 
-use serf_core::sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use serf_core::{Dissemination, Event, Instant, Member, MemberEventKind, Name, Status};
 
 use crate::World;
@@ -29,9 +30,9 @@ pub(super) struct Watch {
     /// The events about members so far, which are most of the cost of a suspicion.
     pub(super) events: u64,
     /// The index of each suspicion, by member and incarnation.
-    indices: SortedMap<(usize, u32), usize>,
+    indices: BTreeMap<(usize, u32), usize>,
     /// The suspicions that each node is timing.
-    timers: SortedMap<usize, Vec<usize>>,
+    timers: BTreeMap<usize, Vec<usize>>,
 }
 
 impl Watch {

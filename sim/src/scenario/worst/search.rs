@@ -1,7 +1,6 @@
 //! The search: most candidates are small changes of the worst so far, and the others are new draws.
 
 use rand_chacha::ChaCha8Rng;
-use serf_core::sorted::SharedSort as _;
 
 use super::budget::Budget;
 use super::candidate::{Candidate, Space, index};
@@ -104,8 +103,7 @@ impl Search {
                 self.parents.push((candidate, reading));
             }
         }
-        self.parents
-            .shared_sort_by(|one, other| other.1.compare(&one.1));
+        self.parents.sort_by(|one, other| other.1.compare(&one.1));
         self.parents.truncate(PARENTS);
         self.tried += count;
         count > 0

@@ -1,8 +1,7 @@
 //! Puts the connections of applications onto the network's model of TCP.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
-
-use serf_core::sorted::SortedMap;
 
 use super::{BLOCKED_RETRY, End, Packet, Sent, Signal};
 use crate::engine::event::Occurrence;
@@ -27,8 +26,8 @@ struct Connection {
 /// The connections that the network has not freed.
 #[derive(Debug, Default)]
 pub(super) struct Connections {
-    by_id: SortedMap<ConnectionId, Connection>,
-    ids: SortedMap<u64, ConnectionId>,
+    by_id: BTreeMap<ConnectionId, Connection>,
+    ids: BTreeMap<u64, ConnectionId>,
 }
 
 impl Connections {

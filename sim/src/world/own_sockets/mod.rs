@@ -7,11 +7,10 @@
 
 mod connections;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
 use self::connections::Connections;
-use serf_core::sorted::SortedMap;
 
 use super::World;
 use super::hosting::Process;
@@ -105,7 +104,7 @@ pub struct Sent {
 pub(super) struct OwnSockets {
     connections: Connections,
     /// The datagrams in flight, each with its sender and its receiver.
-    parcels: SortedMap<u64, ((usize, usize), Packet)>,
+    parcels: BTreeMap<u64, ((usize, usize), Packet)>,
     next_parcel: u64,
     arrived: VecDeque<(usize, Packet)>,
 }

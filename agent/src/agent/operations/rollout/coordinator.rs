@@ -1,9 +1,9 @@
 //! Carries out what the schedule decides, from the first batch to the end.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::sorted::SortedSet;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -41,7 +41,7 @@ pub(super) struct Coordinator {
     /// One request for each host whose turn it is. Each returns the host's index.
     polls: JoinSet<(usize, Result<Reply, String>)>,
     /// The roll-outs whose coordinators have been asked about, with their times.
-    rivals_seen: SortedSet<(String, i64)>,
+    rivals_seen: BTreeSet<(String, i64)>,
 }
 
 impl Coordinator {
@@ -61,7 +61,7 @@ impl Coordinator {
             began: Instant::now(),
             batches: 0,
             polls: JoinSet::new(),
-            rivals_seen: SortedSet::new(),
+            rivals_seen: BTreeSet::new(),
         }
     }
 

@@ -1,11 +1,11 @@
 //! All that precedes the first batch: the plan, the checks, and the enrolment of every host.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serf_core::Member;
-use serf_core::sorted::{SortedMap, SortedSet};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -76,7 +76,7 @@ impl Agent {
             return ready.map(|()| (rollout::CHECKED.to_owned(), summary));
         }
         if ready.is_ok() && purpose == Purpose::Start {
-            let able = SortedSet::from_iter(able.iter().map(|host| &host.name));
+            let able = BTreeSet::from_iter(able.iter().map(|host| &host.name));
             plan.hosts.retain(|(name, _)| able.contains(name));
             ready = self.publish_plan(&mut header, &plan).await;
         }
@@ -150,7 +150,7 @@ impl Agent {
     /// Sends a request to all hosts of a plan, and returns them with their statuses.
     async fn survey_hosts(&self, plan: &Plan, call: Call) -> Result<Vec<Host>, String> {
         let members = self.handle.members().await.map_err(|it| it.to_string())?;
-        let members = SortedMap::from_iter(members.iter().map(|it| (it.name().as_str(), it)));
+        let members = BTreeMap::from_iter(members.iter().map(|it| (it.name().as_str(), it)));
         let obstacle = |name: &str| obstacle(members.get(name).copied());
         let names = plan.hosts.iter().map(|(name, _)| name.clone());
         let asked = names.filter(|name| obstacle(name).is_none()).collect();
@@ -183,9 +183,9 @@ impl Agent {
         &self,
         members: Vec<String>,
         call: Call,
-    ) -> SortedMap<String, Result<Reply, String>> {
+    ) -> BTreeMap<String, Result<Reply, String>> {
         let call = Arc::new(call);
-        let mut replies = SortedMap::new();
+        let mut replies = BTreeMap::new();
         let mut in_flight = JoinSet::new();
         for member in members {
             if in_flight.len() >= MAX_IN_FLIGHT {

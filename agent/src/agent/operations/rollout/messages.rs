@@ -6,14 +6,13 @@ use std::time::Duration;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 use serf_core::Tags;
-use serf_core::sorted::SortedMap;
 use serf_tokio::Handle;
 
 /// Starts the payload of each request, after the prefix of all requests between agents.
 pub(in crate::agent) const REQUEST_PREFIX: &[u8] = b"rollout\n";
 
 /// The least number of usable instances, by service.
-pub(super) type Minimums = SortedMap<String, usize>;
+pub(super) type Minimums = BTreeMap<String, usize>;
 
 /// What runs, and where. A signature covers all of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

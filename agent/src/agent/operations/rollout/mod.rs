@@ -31,9 +31,9 @@ mod tests;
 mod turn;
 mod view;
 
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use serf_core::sorted::SortedSet;
 use serf_tokio::files::Store;
 use tokio::sync::watch;
 
@@ -47,7 +47,7 @@ pub(in crate::agent) struct Rollouts {
     /// Held while a signature is verified and its record is saved.
     enrolling: tokio::sync::Mutex<()>,
     /// The ids of the roll-outs that this agent coordinates.
-    coordinated: Mutex<SortedSet<String>>,
+    coordinated: Mutex<BTreeSet<String>>,
 }
 
 impl Rollouts {

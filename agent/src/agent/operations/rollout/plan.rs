@@ -1,9 +1,9 @@
 //! A roll-out's options and hosts, from a client's request.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Member, Status};
 
 use super::messages::{Minimums, Step, TurnOptions};
@@ -82,7 +82,7 @@ impl Options {
     pub(super) fn apply(
         &mut self,
         request: &RolloutRequest,
-        offered: &SortedSet<String>,
+        offered: &BTreeSet<String>,
     ) -> Result<(), String> {
         let count = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
         let time = |millis: u64| Duration::from_millis(millis).min(MAX_DURATION);
@@ -109,7 +109,7 @@ impl Options {
 }
 
 /// Reads `COUNT` for all services and `SERVICE=COUNT`, which overrides it.
-fn minimums(texts: &[String], offered: &SortedSet<String>) -> Result<Minimums, String> {
+fn minimums(texts: &[String], offered: &BTreeSet<String>) -> Result<Minimums, String> {
     let mut minimums = Minimums::new();
     for text in texts {
         let (service, count) = text.rsplit_once('=').unwrap_or(("", text));
@@ -149,7 +149,7 @@ impl Plan {
     ) -> Result<Self, String> {
         let step = step(request)?;
         let selects = step.selector()?;
-        let mut zones = SortedMap::from_iter(step.nodes.iter().map(|it| (it.clone(), None)));
+        let mut zones = BTreeMap::from_iter(step.nodes.iter().map(|it| (it.clone(), None)));
         for member in members {
             let name = member.name().as_str();
             let tags = member.tags();
@@ -181,7 +181,7 @@ impl Plan {
     }
 
     /// Returns the services that its hosts offer.
-    pub(super) fn services(&self, view: &View) -> SortedSet<String> {
+    pub(super) fn services(&self, view: &View) -> BTreeSet<String> {
         let sights = self.hosts.iter().filter_map(|(name, _)| view.get(name));
         sights.flat_map(|it| it.offered.keys().cloned()).collect()
     }

@@ -1,6 +1,7 @@
 //! Reports a roll-out's progress to the client that has asked for it.
 
-use serf_core::sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use tokio::sync::mpsc;
 
 use super::messages::{Stage, Status};
@@ -99,7 +100,7 @@ fn describe(host: &Host) -> RolloutHost {
 
 /// Counts the hosts at each stage, and names those that need attention.
 pub(super) fn tally(hosts: &[Host]) -> String {
-    let mut by_stage: SortedMap<&str, Vec<&String>> = SortedMap::new();
+    let mut by_stage: BTreeMap<&str, Vec<&String>> = BTreeMap::new();
     for host in hosts {
         let names = by_stage.entry(host.status.stage.as_str()).or_default();
         names.push(&host.name);

@@ -3,11 +3,10 @@
 //! `serf/rollout/ID` has a [`Header`], and `serf/rollout/ID/N` the parts of the [`Plan`]. They do not say how far
 //! each host has come: only the hosts know that for certain.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::{SharedSort, SortedSet};
 use serf_core::{ClusterState, StateScope};
 
 use super::messages::{Call, Reply};
@@ -33,7 +32,7 @@ pub(super) struct Header {
     pub(super) id: String,
     pub(super) options: Options,
     /// The services that its hosts offer.
-    pub(super) services: SortedSet<String>,
+    pub(super) services: BTreeSet<String>,
     pub(super) coordinator: String,
     /// When the coordinator began, in milliseconds since 1970.
     pub(super) time: i64,
@@ -59,7 +58,7 @@ fn headers(keys: &ClusterState) -> Vec<Header> {
         (name == key(&header.id)).then_some(header)
     });
     let mut headers = Vec::from_iter(headers);
-    headers.shared_sort_by_key(|header| std::cmp::Reverse(header.time));
+    headers.sort_by_key(|header| std::cmp::Reverse(header.time));
     headers
 }
 
@@ -103,7 +102,7 @@ impl Agent {
         (header, plan): (&Header, &Plan),
         mut test: impl FnMut(&Header) -> bool,
     ) -> Result<Option<Header>, String> {
-        let hosts = SortedSet::from_iter(plan.hosts.iter().map(|(name, _)| name));
+        let hosts = BTreeSet::from_iter(plan.hosts.iter().map(|(name, _)| name));
         for (other, other_plan) in self.known_rollouts().await? {
             let overlaps = other.services.iter().any(|it| header.services.contains(it))
                 || other_plan.hosts.iter().any(|(it, _)| hosts.contains(it));

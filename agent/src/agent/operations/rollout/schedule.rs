@@ -2,9 +2,8 @@
 //!
 //! Times count from any fixed instant.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-
-use serf_core::sorted::{SharedSort, SortedMap, SortedSet};
 
 use super::messages::{Purpose, Reply, Stage, Status};
 use super::plan::Options;
@@ -202,7 +201,7 @@ impl Schedule {
         let zone = self.next_zone(&waiting, view);
         waiting.retain(|&index| self.hosts[index].zone == *zone);
         // Services in tags have no reason for their drain, so only the host knows that a roll-out has made it.
-        waiting.shared_sort_by_key(|&index| (!self.hosts[index].status.drained, sight(index).rank));
+        waiting.sort_by_key(|&index| (!self.hosts[index].status.drained, sight(index).rank));
 
         let size = self.batch_size();
         let mut usable = self.usable(view);
@@ -230,8 +229,7 @@ impl Schedule {
     fn next_zone(&self, waiting: &[usize], view: &View) -> &String {
         let has_begun =
             |host: &&Host| !matches!(host.status.stage, Stage::Waiting | Stage::Excluded);
-        let begun =
-            SortedSet::from_iter(self.hosts.iter().filter(has_begun).map(|host| &host.zone));
+        let begun = BTreeSet::from_iter(self.hosts.iter().filter(has_begun).map(|host| &host.zone));
         let is_broken = |host: &Host| {
             host.status.drained
                 || view
@@ -264,11 +262,11 @@ impl Schedule {
 
     /// Counts the instances that can be relied on. The checks of a host whose turn went wrong may not have
     /// noticed yet.
-    fn usable<'v>(&self, view: &'v View) -> SortedMap<&'v str, usize> {
+    fn usable<'v>(&self, view: &'v View) -> BTreeMap<&'v str, usize> {
         let hosts = self.hosts.iter();
         let unsure = hosts.filter(|host| host.status.stage.is_failure());
-        let unsure = SortedSet::from_iter(unsure.map(|host| &host.name));
-        let mut usable = SortedMap::new();
+        let unsure = BTreeSet::from_iter(unsure.map(|host| &host.name));
+        let mut usable = BTreeMap::new();
         for (name, sight) in view {
             if sight.is_reliable && !unsure.contains(name) {
                 for (service, count) in &sight.serving {
@@ -280,7 +278,7 @@ impl Schedule {
     }
 
     /// Subtracts a host's instances from `usable`, unless that leaves a service below its minimum.
-    fn take(&self, sight: &Sight, usable: &mut SortedMap<&str, usize>) -> Result<(), String> {
+    fn take(&self, sight: &Sight, usable: &mut BTreeMap<&str, usize>) -> Result<(), String> {
         let counted = |count: usize| if sight.is_reliable { count } else { 0 };
         for (service, &count) in &sight.serving {
             let minimum = self.options.turn.minimums.get(service).copied();

@@ -3,11 +3,10 @@
 //! Hosts crash with and without a store, are cut off, and fail their steps. Requests are lost and arrive late.
 //! Coordinators crash and are resumed, also while the earlier one still runs.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use fastrand::Rng;
-
-use serf_core::sorted::{SortedMap, SortedSet};
 
 use super::ledger::Ledger;
 use super::messages::{Purpose, Reply, Stage, Status, Step, TurnOptions};
@@ -123,7 +122,7 @@ impl World {
             pause: Duration::from_secs(random.u64(0..3)),
             turn: TurnOptions {
                 wait: Duration::from_secs(10),
-                minimums: SortedMap::from_iter([(SERVICE.to_owned(), random.usize(0..size))]),
+                minimums: BTreeMap::from_iter([(SERVICE.to_owned(), random.usize(0..size))]),
                 ..TurnOptions::default()
             },
         };
@@ -175,9 +174,9 @@ impl World {
 
     fn view(&self) -> View {
         let sight = |(index, machine): (usize, &Machine)| {
-            let instances = SortedMap::from_iter([(SERVICE.to_owned(), 1)]);
+            let instances = BTreeMap::from_iter([(SERVICE.to_owned(), 1)]);
             let sight = Sight {
-                serving: SortedMap::from_iter(
+                serving: BTreeMap::from_iter(
                     instances
                         .clone()
                         .into_iter()
@@ -255,7 +254,7 @@ impl World {
         let remaining = (0..self.machines.len()).filter(stays).count();
         let takes_any = batch.iter().any(|&index| !self.machines[index].is_drained);
         assert!(!takes_any || remaining >= self.options.turn.minimums[SERVICE]);
-        let zones = SortedSet::from_iter(batch.iter().map(|&index| self.zone(index)));
+        let zones = BTreeSet::from_iter(batch.iter().map(|&index| self.zone(index)));
         assert_eq!(zones.len(), 1);
         let proven = self.machines.iter().filter(|it| it.has_succeeded).count();
         assert!(proven >= self.options.canary || batch.len() <= self.options.canary);
@@ -288,7 +287,7 @@ impl World {
 
 #[test]
 fn under_faults_no_step_runs_twice_and_the_report_is_true() {
-    let mut stages = SortedSet::new();
+    let mut stages = BTreeSet::new();
     for seed in 0..300 {
         println!("seed {seed}");
         let mut world = World::draw(seed, 0.03, 0.05);

@@ -3,10 +3,10 @@
 //! A host whose step may have done harm stays drained, with the cause as the drain's reason and a warning in
 //! `/healthz`. The next turn that succeeds there ends that drain. An operator's drain is never touched.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serf_core::sorted::SortedSet;
 use serf_core::{LamportTime, message};
 use tokio::time::{Instant, sleep};
 
@@ -121,7 +121,7 @@ impl Turn {
             sleep(POLL_INTERVAL * 5).await;
         }
         let instances = self.agent.announcer.instances().into_iter();
-        self.record.services = SortedSet::from_iter(instances.map(|it| it.service))
+        self.record.services = BTreeSet::from_iter(instances.map(|it| it.service))
             .into_iter()
             .collect();
         if options.drain && !own.offered.is_empty() {

@@ -1,7 +1,8 @@
 //! The catalogue, reduced to what a roll-out decides by.
 
+use std::collections::BTreeMap;
+
 use serf_core::Status;
-use serf_core::sorted::SortedMap;
 
 use crate::cluster::catalogue::{Directory, Host, State};
 
@@ -10,7 +11,7 @@ use crate::cluster::catalogue::{Directory, Host, State};
 pub(super) const DRAIN_PREFIX: &str = "[serf:rollout] ";
 
 /// The members that have not left, by name.
-pub(super) type View = SortedMap<String, Sight>;
+pub(super) type View = BTreeMap<String, Sight>;
 
 /// Which hosts go first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,9 +27,9 @@ pub(super) enum Rank {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sight {
     /// The number of its instances of each service, in any state.
-    pub(super) offered: SortedMap<String, usize>,
+    pub(super) offered: BTreeMap<String, usize>,
     /// Those that are up. A service without any is left out.
-    pub(super) serving: SortedMap<String, usize>,
+    pub(super) serving: BTreeMap<String, usize>,
     /// Whether it is alive and not suspected.
     pub(super) is_reliable: bool,
     /// Why it is not well.

@@ -3,10 +3,10 @@
 //! The member list is not enough. A member drops out of it after a day, or after `forget_after`, also if it
 //! still runs beyond a partition. And an agent that restarts may not learn of departed members.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::{SortedMap, SortedSet};
 use serf_core::{Cause, Member, MemberEvent, MemberEventKind, Status};
 use serf_tokio::files::{Store, Transaction};
 
@@ -21,7 +21,7 @@ const MAX_MEMBERS: usize = 1 << 17;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Absence {
-    pub(super) members: SortedSet<String>,
+    pub(super) members: BTreeSet<String>,
     /// The most rotations in a row that one of them has missed.
     pub(super) rotations_missed: usize,
 }
@@ -44,7 +44,7 @@ struct Entry {
 /// Every member that this agent has seen within [`MEMORY`].
 #[derive(Debug, Default)]
 pub(super) struct Roster {
-    entries: SortedMap<String, Entry>,
+    entries: BTreeMap<String, Entry>,
     store: Option<Store>,
 }
 
@@ -90,7 +90,7 @@ impl Roster {
         let alive = members
             .iter()
             .filter(|member| member.status() == Status::Alive);
-        let alive: SortedSet<_> = alive.map(|member| member.name().as_str()).collect();
+        let alive: BTreeSet<_> = alive.map(|member| member.name().as_str()).collect();
         let mut absence = Absence::default();
         for (name, mut entry) in self.entries.clone() {
             let since = entry.absent_since.unwrap_or(now);

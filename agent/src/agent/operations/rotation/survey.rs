@@ -4,8 +4,9 @@
 //! An ack without a response is ambiguous: the response was lost, or the member is an embedded node, which
 //! sends none. Such members are asked again, and those that never respond are named to the operator.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::SortedSet;
 use serf_core::{Name, NoAnswer, Query, QueryParams};
 use serf_tokio::{Answer, Answers, Handle};
 
@@ -36,10 +37,10 @@ pub(super) struct Survey {
     /// Whom the other agents miss. A member whose response may have been lost counts as absent itself.
     pub(super) absence: Absence,
     /// The live members that have not responded.
-    pub(super) unchecked: SortedSet<Name>,
+    pub(super) unchecked: BTreeSet<Name>,
     /// The members that were heard in every round, so their lack of a response is not due to the network.
-    reliable: SortedSet<Name>,
-    without_file: SortedSet<Name>,
+    reliable: BTreeSet<Name>,
+    without_file: BTreeSet<Name>,
 }
 
 /// Asks the live members that know the query. Fails if one of them cannot keep a new key.
@@ -47,7 +48,7 @@ pub(super) async fn ask(node: &Handle) -> Result<Survey, String> {
     let members = node.members().await.map_err(|error| error.to_string())?;
     let audience = Audience::of(&members, node.name(), SINCE);
     let names = audience.knowing().iter().chain(&audience.others);
-    let names: SortedSet<_> = names.cloned().collect();
+    let names: BTreeSet<_> = names.cloned().collect();
     let mut survey = Survey {
         unchecked: names.clone(),
         reliable: names,
@@ -81,7 +82,7 @@ pub(super) async fn ask(node: &Handle) -> Result<Survey, String> {
 
 impl Survey {
     async fn collect(&mut self, parts: Vec<Answers>, targets: &[Name]) {
-        let mut unheard: SortedSet<_> = targets.iter().collect();
+        let mut unheard: BTreeSet<_> = targets.iter().collect();
         for mut answers in parts {
             while let Some(answer) = answers.next().await {
                 match answer {

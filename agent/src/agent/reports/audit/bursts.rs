@@ -1,9 +1,9 @@
 //! Turns many changes of one kind into one line of the audit trail.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use serf_core::sorted::SortedMap;
 use tokio::time::{Instant, sleep};
 
 use crate::system::sync::lock;
@@ -19,7 +19,7 @@ const LONGEST: Duration = Duration::from_secs(30);
 /// The words before the count, and the noun after it.
 type Subject = (String, &'static str);
 
-type Open = Mutex<SortedMap<Subject, Burst>>;
+type Open = Mutex<BTreeMap<Subject, Burst>>;
 
 /// The bursts in progress. Dropping the last clone logs them.
 #[derive(Debug, Clone, Default)]

@@ -1,10 +1,10 @@
 //! Health checks as they are written.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hyper::header::{HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
-use serf_core::sorted::SortedMap;
 
 use super::{Origin, is_default};
 use crate::discovery::service::check::{Check, Kind, Probe, Program};
@@ -57,7 +57,7 @@ pub(super) struct CheckDefinition {
     #[serde(skip_serializing_if = "is_default")]
     method: String,
     #[serde(skip_serializing_if = "is_default")]
-    header: SortedMap<String, Vec<String>>,
+    header: BTreeMap<String, Vec<String>>,
     #[serde(skip_serializing_if = "is_default")]
     body: String,
     #[serde(skip_serializing_if = "is_default")]

@@ -3,12 +3,12 @@
 mod check;
 mod spelling;
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serf_core::Tags;
-use serf_core::sorted::SortedSet;
 use serf_tokio::files::{explain, json_text};
 
 use super::check::Check;
@@ -152,7 +152,7 @@ pub(crate) fn validate(
     definitions: Vec<Definition>,
     origin: Origin,
 ) -> Result<Vec<Service>, ServiceError> {
-    let mut ids = SortedSet::new();
+    let mut ids = BTreeSet::new();
     let validate = |it: Definition| {
         let id = if it.id.is_empty() { &it.name } else { &it.id }.clone();
         if !ids.insert(id.clone()) {

@@ -1,10 +1,10 @@
 //! Translates the spellings of Consul's files (`tls_skip_verify`) and API (`TLSSkipVerify`), and
 //! warns where a definition for Consul has another meaning here.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
-use serf_core::sorted::SortedSet;
 
 use crate::cluster::catalogue::is_hostname;
 use crate::text::duration::GoDuration;
@@ -92,7 +92,7 @@ fn list(value: Value) -> Vec<Value> {
 
 #[derive(Default)]
 struct Translator {
-    warnings: SortedSet<String>,
+    warnings: BTreeSet<String>,
     /// Whether the current definition uses a key or spelling of Consul.
     for_consul: bool,
 }

@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::sorted::SharedSort as _;
-
 use crate::scenario::format::fault::Fault;
 use crate::scenario::format::model::Model;
 use crate::scenario::format::parse::selector::Census;
@@ -28,7 +26,7 @@ impl Episode {
         if faults.iter().any(|fault| !model.is_negligible(fault)) {
             faults.retain(|fault| !model.is_negligible(fault));
         }
-        faults.shared_sort_by_key(|fault| fault.at);
+        faults.sort_by_key(|fault| fault.at);
         let end = |fault: &Fault| fault.end(model.cluster.nodes).unwrap_or(Duration::MAX);
         let mut episodes = Vec::new();
         let mut faults = faults.into_iter().peekable();
@@ -63,7 +61,7 @@ fn sides(model: &Model, faults: &[&Fault], seed: u64) -> Vec<(String, Vec<usize>
         alike.entry(memberships.collect()).or_default().push(node);
     }
     let mut sides = Vec::from_iter(alike.into_values());
-    sides.shared_sort();
+    sides.sort();
     let census = model.census();
     let named = |nodes: Vec<usize>| {
         let written = as_written(model, faults, &nodes);

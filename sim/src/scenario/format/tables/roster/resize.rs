@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ptr;
 
-use serf_core::sorted::SharedSort as _;
-
 use super::{Cluster, Member, Roster};
 
 impl Member {
@@ -45,9 +43,7 @@ impl Roster {
         let mut copies = vec![0; members.len()];
         for (zone, share) in zones.values_mut().zip(apportion(nodes, &sizes)) {
             // Even steps through the sorted members keep the shares of the other tags.
-            zone.shared_sort_by_key(|&index| {
-                (members[index].tags.get("role"), &members[index].tags)
-            });
+            zone.sort_by_key(|&index| (members[index].tags.get("role"), &members[index].tags));
             let mut left = share;
             if share < zone.len() {
                 for index in zone.extract_if(.., |index| is_named(*index)).take(share) {
