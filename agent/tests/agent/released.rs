@@ -116,6 +116,11 @@ fn keys_bans_services_and_waiting_events_of_0_1_5_are_restored() {
     assert_the_store_is_restored("3e7a644", &["web", "out"]);
 }
 
+#[test]
+fn keys_bans_services_and_waiting_events_of_0_1_6_are_restored() {
+    assert_the_store_is_restored("05021b1", &["web", "out"]);
+}
+
 /// `drained` has words from the listing of the drained service.
 fn assert_the_store_is_restored(commit: &str, drained: &[&str]) {
     let scratch = Scratch::new(commit);

@@ -8,6 +8,7 @@ use crate::support::{serf_sim, text};
 const VERSION_0_1_3: &str = "f966fa3";
 const VERSION_0_1_4: &str = "3cefc55";
 const VERSION_0_1_5: &str = "3e7a644";
+const VERSION_0_1_6: &str = "05021b1";
 
 /// Runs a command in the directory of the files that a release wrote.
 fn beside_the_files(release: &str, command: &str) -> Output {
@@ -31,6 +32,7 @@ fn a_released_result_keeps_its_values() {
         (VERSION_0_1_3, "139.8", "193"),
         (VERSION_0_1_4, "139.8", "193"),
         (VERSION_0_1_5, "140.8", "138"),
+        (VERSION_0_1_6, "141.0", "255"),
     ] {
         let output = beside_the_files(release, "compare run.json run.json");
         assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
@@ -50,7 +52,7 @@ fn a_released_result_keeps_its_values() {
 
 #[test]
 fn a_released_baseline_catches_slower_detection() {
-    for release in [VERSION_0_1_3, VERSION_0_1_4, VERSION_0_1_5] {
+    for release in [VERSION_0_1_3, VERSION_0_1_4, VERSION_0_1_5, VERSION_0_1_6] {
         let output = beside_the_files(
             release,
             "explore scenario.toml --seeds 0..20 --set config.suspicion_mult=10 --baseline baseline.json",
@@ -63,7 +65,7 @@ fn a_released_baseline_catches_slower_detection() {
 
 #[test]
 fn a_cluster_that_a_release_exported_runs_with_its_tags() {
-    for release in [VERSION_0_1_4, VERSION_0_1_5] {
+    for release in [VERSION_0_1_4, VERSION_0_1_5, VERSION_0_1_6] {
         let output = beside_the_files(release, "run exported.toml --fault lost-zone:zone=b");
         assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
         let summary = text(&output.stdout);
