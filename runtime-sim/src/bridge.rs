@@ -8,6 +8,7 @@ mod grace;
 mod introductions;
 mod lifecycle;
 mod runtimes;
+mod supervisor;
 mod turn;
 
 use std::cmp::Reverse;
@@ -15,12 +16,12 @@ use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::future::ready;
 use std::io;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError, Weak};
 use std::task::Wake as _;
 use std::time::Duration;
 
-use serf_runtime::Handle;
 use serf_runtime::adapter::Resolver;
 use serf_runtime::hosted::{Environment, Hosted, ViewPool};
 use serf_sim::hosting::Notice;
@@ -30,13 +31,13 @@ use self::failures::Progress;
 pub(crate) use self::grace::GRACE_PERIOD;
 use self::introductions::Introductions;
 pub(crate) use self::runtimes::{Names, Runtimes};
-use crate::executor::{Executor, LocalFuture};
+use self::supervisor::Supervisors;
+use crate::executor::Executor;
 use crate::log::timeline;
-use crate::process::{History, HostClocks, Instance, Joins, Service, StateCell};
+use crate::process::{History, HostClocks, Instance, Joins, Service};
+use crate::program::Programs;
+use crate::system::System;
 use crate::wakers::{Ready, TaskId};
-
-/// Returns the future of a node's service, which puts its state into the cell.
-pub(crate) type Launch = Box<dyn Fn(Handle, StateCell) -> LocalFuture>;
 
 /// An action of a node on a stream whose peer is not a host.
 pub(crate) struct ExternalIo {
@@ -51,7 +52,9 @@ pub(crate) struct Bridge {
     pub(crate) executor: Executor,
     /// If there are any, they run the services, and the executor runs only the test.
     pub(crate) runtimes: Option<Box<dyn Runtimes>>,
-    launch: Launch,
+    pub(crate) programs: Rc<Programs>,
+    pub(crate) system: Rc<System>,
+    supervisors: Supervisors,
     /// By node index.
     instances: BTreeMap<usize, Instance>,
     /// The number of instances so far.
@@ -75,16 +78,19 @@ pub(crate) struct Bridge {
 }
 
 impl Bridge {
-    pub(crate) fn new(seed: u64, launch: Launch) -> Self {
+    pub(crate) fn new(seed: u64, programs: Rc<Programs>) -> Self {
+        let (names, now) = (Names::default(), Arc::default());
         Self {
             executor: Executor::new(seed),
             runtimes: None,
-            launch,
+            programs,
+            system: Rc::new(System::new(seed, Arc::clone(&names), Arc::clone(&now))),
+            supervisors: Supervisors::default(),
             instances: BTreeMap::new(),
             runs: 0,
             timers: BinaryHeap::new(),
-            now: Arc::default(),
-            names: Arc::default(),
+            now,
+            names,
             views: ViewPool::default(),
             progress: Progress::default(),
             introductions: Introductions::default(),
@@ -99,6 +105,7 @@ impl Bridge {
     /// Takes the world's time, and wakes the nodes whose deadline has come.
     pub(crate) fn advance(&mut self, world: &mut World) {
         self.enforce_grace_periods(world);
+        self.supervisors.restart_due(world);
         let now = world.now();
         if self.now.swap(now.as_nanos(), Relaxed) != now.as_nanos() {
             self.progress.reset();
@@ -130,7 +137,8 @@ impl Bridge {
             .values()
             .map(|at| *at + self.grace_period);
         let ticks = self.runtimes.as_ref().map(|it| it.deadline());
-        kills.chain(ticks).fold(timer, Instant::min)
+        let restart = self.supervisors.deadline();
+        kills.chain(ticks).chain(restart).fold(timer, Instant::min)
     }
 
     /// Takes the world's notices, and runs one task or one turn of a node. Returns `false` if there was
@@ -169,8 +177,15 @@ impl Bridge {
                 return;
             }
             instance.sync(&mut world.process(node));
+            instance.note_stop_request(false);
         }
-        if let Err((role, trouble)) = self.executor.poll(id) {
+        let polled = self.executor.poll(id);
+        if let Some(node) = id.node
+            && self.is_supervised_exit(node, id, world)
+        {
+            return self.end_process(node, polled.map_err(|(_, trouble)| trouble), world);
+        }
+        if let Err((role, trouble)) = polled {
             self.report(id.node, role, trouble, world);
         }
         if let Some(node) = id.node
@@ -179,6 +194,7 @@ impl Bridge {
             if let Some(disk) = &mut instance.disk {
                 disk.sync(&mut world.process(node));
             }
+            instance.note_stop_request(true);
             self.check_hand_off(node, id, world);
         }
     }
@@ -227,6 +243,7 @@ impl Bridge {
         });
         let process = world.process(node);
         let clocks = Arc::new(HostClocks::new(Arc::clone(&self.now), &process));
+        self.system.set_clocks(node, &clocks);
         let environment = Environment {
             clocks: clocks.clone(),
             now: process.now(),
@@ -300,6 +317,7 @@ impl Bridge {
             instance.sync(&mut world.process(node));
             services.extend(instance.service.clone());
         }
+        timeline::enter(None, world);
         services
     }
 }

@@ -9,16 +9,19 @@ use serf_sim::scenario::Trial;
 use serf_sim::{Action, Failure, Instant, StreamFailure, StreamInput, World};
 
 use crate::Result;
+use crate::application::Tenant;
 use crate::bridge::{Bridge, ExternalIo};
 use crate::cluster::{Cluster, Lookups};
 use crate::executor::{LocalFuture, Role, Trouble};
 use crate::log::timeline;
-use crate::program::Program;
 
 /// How long the check after healing may take, and the wait for equal views if the settings give no bound.
 const CHECK_LIMIT: Duration = Duration::from_secs(600);
 
-/// The interval at which the end of that check is noticed.
+/// How long a supervised process may take to run again after the faults, beyond its supervisor's delay.
+const RESTART_LIMIT: Duration = Duration::from_secs(60);
+
+/// The interval at which the end of a check or of a restart is noticed.
 const CHECK_POLL: Duration = Duration::from_millis(10);
 
 /// What a [`Sweep`](crate::Sweep) expects beyond a single run, in which a valid test can show the same signs.
@@ -65,15 +68,18 @@ pub(crate) fn conclude<S: 'static>(
         }
         let params = scenario.params().ok();
         let settling = params.and_then(|it| settling_time(&it, world.len()));
+        await_restarts(test, world)?;
         world.run_until_converged(settling.unwrap_or(CHECK_LIMIT))?;
+        // The check would not see a process that has exited meanwhile.
+        await_restarts(test, world)?;
         let services = test.borrow_mut().bridge.services(world);
-        let is_empty = services.is_empty();
         if let Some(late) = services.iter().find(|it| it.state.get().is_none()) {
             let found = format!("the service of {} has not started", late.handle.name());
             return Err(world.failure(EXPECTED, found));
         }
         let lookups = Rc::<Lookups>::default();
-        let future = check(Cluster::new(services, Rc::clone(&lookups), world));
+        let programs = Rc::clone(&test.borrow().bridge.programs);
+        let future = check(Cluster::new(services, programs, Rc::clone(&lookups), world));
         let task = test
             .borrow_mut()
             .bridge
@@ -89,12 +95,15 @@ pub(crate) fn conclude<S: 'static>(
             world.run_for(CHECK_POLL)?;
         }
         // A check that reads only the test's own records needs no service.
-        if is_empty && lookups.has_looked.get() {
+        if lookups.has_seen_empty.get() {
             return Err(world.failure(EXPECTED, "no service is running".to_owned()));
         }
         test.borrow().check_lookups(&lookups, world)?;
     }
     world.run_for(Duration::ZERO)?;
+    if world.healed_since().is_some() {
+        await_restarts(test, world)?;
+    }
     let mut test = test.borrow_mut();
     for invariant in &test.invariants {
         test.check_lookups(&invariant.lookups, world)?;
@@ -103,6 +112,7 @@ pub(crate) fn conclude<S: 'static>(
     // The checks may hold handles or channels that a task waits for.
     test.invariants.clear();
     test.bridge.finish(world);
+    timeline::enter(None, world);
     drop(test);
     world.run_for(Duration::ZERO)?;
     if has_idle_invariant {
@@ -110,6 +120,24 @@ pub(crate) fn conclude<S: 'static>(
         return Err(world.failure("each invariant is checked", found.to_owned()));
     }
     Ok(())
+}
+
+/// Runs until the supervisors have brought back all processes that have exited.
+fn await_restarts<S>(test: &RefCell<Test<S>>, world: &mut World) -> Result<(), Failure> {
+    let began = world.now();
+    loop {
+        let Some((node, delay, reason)) = test.borrow().bridge.restarting() else {
+            return Ok(());
+        };
+        if world.now().since(began) > delay + RESTART_LIMIT {
+            let found = format!(
+                "the service of {} failed: {reason}; its supervisor has not brought it back",
+                world.name(node)
+            );
+            return Err(world.failure("a supervised process runs after the faults", found));
+        }
+        world.run_for(CHECK_POLL)?;
+    }
 }
 
 /// A running simulation.
@@ -136,7 +164,8 @@ impl<S: 'static> Test<S> {
             Some(name) if self.is_strict => {
                 let found = format!(
                     "a check has looked for '{name}', but its service was never running then; to \
-                     assert that a node is absent, use `Cluster::iter`"
+                     assert that a node is absent, use `Cluster::iter`, and to see another \
+                     program, `Cluster::program`"
                 );
                 Err(world.failure(CONCLUSIVE, found))
             }
@@ -153,11 +182,11 @@ impl<S: 'static> Test<S> {
         invariant.due = now + invariant.interval;
         let cluster = Cluster::new(
             self.bridge.services(world),
+            Rc::clone(&self.bridge.programs),
             Rc::clone(&invariant.lookups),
             world,
         );
-        timeline::enter(None, world);
-        invariant.has_seen_service |= cluster.started().next().is_some();
+        invariant.has_seen_service |= cluster.has_services();
         let trouble = match self.bridge.executor.guard(|| (invariant.check)(&cluster)) {
             Ok(Ok(())) => return true,
             Ok(Err(error)) => Trouble::Error(error.to_string()),
@@ -180,9 +209,16 @@ impl<S: 'static> Test<S> {
     }
 }
 
-impl<S: 'static> Program for Test<S> {
+impl<S: 'static> Tenant for Test<S> {
     fn configure(&mut self, world: &mut World) {
         world.ask_before_stopping();
+        let wall_origin = world.process(0).wall_time();
+        self.bridge.system.wall_origin.set(wall_origin);
+        // The node of such a host is a cluster of its own, so it has no peer to talk to or to be judged by.
+        for node in self.bridge.programs.hosts(false) {
+            world.set_apart([node]);
+            world.process(node).record_own_join();
+        }
         for configure in self.configure.drain(..) {
             configure(world);
         }
@@ -202,6 +238,7 @@ impl<S: 'static> Program for Test<S> {
                 break;
             }
         }
+        timeline::enter(None, world);
         let invariants = self.invariants.iter().map(|it| it.due);
         invariants.fold(self.bridge.deadline(), Instant::min)
     }

@@ -1,5 +1,6 @@
 //! What a test sees of the running services.
 
+use std::any::{TypeId, type_name};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,21 +12,28 @@ use serf_runtime::Handle;
 use serf_sim::{Instant, World};
 
 use crate::process::Service;
+use crate::program::{MAIN, Programs};
 
 /// What one check has looked for, in all of its calls.
 #[derive(Debug, Default)]
 pub(crate) struct Lookups {
-    pub(crate) has_looked: Cell<bool>,
+    /// Whether it has looked at a program that ran nowhere.
+    pub(crate) has_seen_empty: Cell<bool>,
     pub(crate) has_found: Cell<bool>,
     /// The names for which there was no service.
     pub(crate) missed: RefCell<BTreeSet<String>>,
 }
 
-/// The nodes whose service has started, each with its handle and its state of type `S`.
+/// The nodes on which one program has started, each with its handle and its state of type `S`.
 ///
-/// It includes paused nodes, and omits those that are down or have left.
+/// It includes paused nodes, and omits those that are down or have left. A check gets that of the main program, and
+/// finds the others with [`program`](Self::program).
 pub struct Cluster<S> {
-    services: Vec<Service>,
+    /// Those of all programs.
+    services: Rc<[Service]>,
+    programs: Rc<Programs>,
+    /// The position of the program that it shows.
+    shown: usize,
     elapsed: Duration,
     healed_for: Option<Duration>,
     lookups: Rc<Lookups>,
@@ -33,9 +41,16 @@ pub struct Cluster<S> {
 }
 
 impl<S: 'static> Cluster<S> {
-    pub(crate) fn new(services: Vec<Service>, lookups: Rc<Lookups>, world: &World) -> Self {
+    pub(crate) fn new(
+        services: Vec<Service>,
+        programs: Rc<Programs>,
+        lookups: Rc<Lookups>,
+        world: &World,
+    ) -> Self {
         Self {
-            services,
+            services: services.into(),
+            programs,
+            shown: MAIN,
             lookups,
             elapsed: world.now().since(Instant::ZERO),
             healed_for: world.healed_since().map(|it| world.now().since(it)),
@@ -43,14 +58,53 @@ impl<S: 'static> Cluster<S> {
         }
     }
 
+    /// Returns the nodes of a further program, whose state has the type `T`.
+    ///
+    /// # Panics
+    /// Panics unless `hosts` was passed to [`Simulation::program`](crate::Simulation::program), with a program of
+    /// that type.
+    #[must_use]
+    #[track_caller]
+    pub fn program<T: 'static>(&self, hosts: &str) -> Cluster<T> {
+        let Some((shown, program)) = self.programs.find(hosts) else {
+            panic!("the simulation has no program for '{hosts}'");
+        };
+        let (state, name) = program.state;
+        assert!(
+            state == TypeId::of::<T>(),
+            "the state of the program for '{hosts}' is `{name}`, not `{}`",
+            type_name::<T>()
+        );
+        Cluster {
+            services: Rc::clone(&self.services),
+            programs: Rc::clone(&self.programs),
+            shown,
+            elapsed: self.elapsed,
+            healed_for: self.healed_for,
+            lookups: Rc::clone(&self.lookups),
+            state: PhantomData,
+        }
+    }
+
     /// Returns each node's handle and state, in the order of the scenario's node numbers.
     pub fn iter(&self) -> impl Iterator<Item = (&Handle, &S)> {
-        self.lookups.has_looked.set(true);
+        self.note_look();
         self.started().inspect(|_| self.lookups.has_found.set(true))
     }
 
-    pub(crate) fn started(&self) -> impl Iterator<Item = (&Handle, &S)> {
-        let services = self.services.iter();
+    fn note_look(&self) {
+        if self.started().next().is_none() {
+            self.lookups.has_seen_empty.set(true);
+        }
+    }
+
+    /// Returns `true` if any program has started on any node.
+    pub(crate) fn has_services(&self) -> bool {
+        self.services.iter().any(|it| it.state.get().is_some())
+    }
+
+    fn started(&self) -> impl Iterator<Item = (&Handle, &S)> {
+        let services = self.services.iter().filter(|it| it.program == self.shown);
         services.filter_map(|it| Some((&it.handle, it.state.get()?.downcast_ref()?)))
     }
 
@@ -60,7 +114,7 @@ impl<S: 'static> Cluster<S> {
     /// [`iter`](Self::iter).
     #[must_use]
     pub fn get(&self, name: &str) -> Option<(&Handle, &S)> {
-        self.lookups.has_looked.set(true);
+        self.note_look();
         let found = self.started().find(|(handle, _)| handle.name() == name);
         if found.is_some() {
             self.lookups.has_found.set(true);

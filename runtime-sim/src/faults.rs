@@ -7,7 +7,7 @@ use serf_sim::scenario::model::{Cluster, FaultKind, MOST_STOPPED, Model};
 use serf_sim::scenario::{Nodes, Trial};
 
 /// The largest cluster in which all nodes have a disk. Each snapshot lists all members.
-const MOST_DISKS: usize = 1_000;
+pub(crate) const MOST_DISKS: usize = 1_000;
 
 /// Draws a scenario: `nodes` nodes, faults of [every kind](FaultKind) for `duration`, and then a minute without.
 ///

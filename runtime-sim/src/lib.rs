@@ -59,6 +59,7 @@
 
 #![forbid(unsafe_code)]
 
+mod application;
 mod bridge;
 mod checks;
 mod cluster;
@@ -77,14 +78,20 @@ mod offspring;
 mod on_tokio;
 mod process;
 mod program;
+mod runner;
 mod shrink;
 mod simulation;
+mod sometimes;
 mod sweeping;
+mod system;
+mod targets;
 mod wakers;
+mod watchdog;
 
 pub use cluster::Cluster;
 pub use faults::{all_faults, faults_of, random_faults};
 pub use log::timeline::is_crashing;
+pub use program::Program;
 #[doc(inline)]
 pub use serf_runtime::testing::{SeedError, sweep};
 pub use serf_runtime::*;
@@ -93,7 +100,9 @@ pub use serf_sim::scenario::model::FaultKind;
 pub use serf_sim::scenario::{Report, Trial};
 pub use serf_sim::{self, Failure};
 pub use simulation::Simulation;
+pub use sometimes::happened;
 pub use sweeping::{Sweep, SweepError};
+pub use targets::Faults;
 
 /// The result of a service or a check. An error fails the run.
 pub type Result<T = (), E = Box<dyn std::error::Error>> = std::result::Result<T, E>;

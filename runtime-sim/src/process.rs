@@ -32,6 +32,8 @@ pub(crate) type StateCell = Rc<OnceCell<Box<dyn Any>>>;
 pub(crate) struct Service {
     pub(crate) handle: Handle,
     pub(crate) state: StateCell,
+    /// The position of its program.
+    pub(crate) program: usize,
 }
 
 /// The application's side of a node's process.
@@ -62,6 +64,14 @@ impl Instance {
             disk.sync(process);
         }
     }
+
+    /// Notes who has made a new request to stop. Call this before the service runs, and with `is_own` afterwards.
+    pub(crate) fn note_stop_request(&mut self, is_own: bool) {
+        let service = self.service.as_ref();
+        if service.is_some_and(|it| Hosted::has_stop_request(&it.handle)) {
+            self.history.is_stop_request_own.get_or_insert(is_own);
+        }
+    }
 }
 
 /// What the application has asked of its node.
@@ -70,6 +80,8 @@ pub(crate) struct History {
     /// True while a node that began in a joined cluster has not made its first join.
     pub(crate) skips_join: bool,
     pub(crate) has_asked_to_stop: bool,
+    /// Whether the service itself has called `Handle::request_stop`, once that has been called.
+    pub(crate) is_stop_request_own: Option<bool>,
     /// When it has last slept for no time, on the host's clock.
     yielded_at: Option<Instant>,
     /// Its queries in flight. The scenario may send others.
@@ -82,8 +94,8 @@ pub(crate) struct Joins {
     /// The nodes whose service has tried one.
     pub(crate) tried: BTreeSet<usize>,
     pub(crate) has_any_succeeded: bool,
-    /// Whether any service has set seeds.
-    pub(crate) has_seeds: bool,
+    /// The nodes whose service has set seeds.
+    pub(crate) seeded: BTreeSet<usize>,
     /// Whether any node has started outside of its cluster.
     pub(crate) is_needed: bool,
 }
@@ -156,7 +168,7 @@ impl Owner for Reporter<'_> {
             Accepted::Join { replay: true } => process.record(Operation::JoinReplaying),
             Accepted::JoinWithoutAddress => self.note_join(),
             Accepted::SetSeeds => {
-                self.joins.has_seeds = true;
+                self.joins.seeded.insert(self.index);
                 self.meets_peers |= self.history.skips_join;
                 process.record_own_join();
             }
@@ -242,6 +254,11 @@ impl HostClocks {
         let uptime = process.now().since(self.started);
         self.uptime_offset.store(offset(uptime), Relaxed);
         self.wall_offset.store(offset(process.wall_time()), Relaxed);
+    }
+
+    /// Returns the time on the host's monotonic clock, which goes on across restarts.
+    pub(crate) fn monotonic_time(&self) -> Duration {
+        self.started.since(Instant::ZERO) + self.uptime()
     }
 
     fn read(&self, offset: &AtomicU64) -> Duration {

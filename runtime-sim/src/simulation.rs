@@ -1,25 +1,25 @@
-//! Runs a service on every node of a scenario, and checks it.
+//! What a test says about a simulation: its programs, its settings and its checks.
 
-use std::cell::{Cell, RefCell};
+mod run;
+
 use std::fmt;
-use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::Once;
 use std::time::Duration;
 
 use serf_runtime::Handle;
-use serf_runtime::testing::{self, Purpose};
-use serf_sim::check::Check;
+use serf_runtime::testing::show_progress;
 use serf_sim::scenario::{Report, Trial};
 use serf_sim::{Failure, World};
 
-use crate::bridge::{Bridge, GRACE_PERIOD, Launch};
-use crate::checks::{CONCLUSIVE, Configure, FinalCheck, Invariant, Test, conclude};
+use crate::bridge::GRACE_PERIOD;
+use crate::checks::{Configure, FinalCheck, Invariant};
 use crate::cluster::Cluster;
-use crate::log::subscriber;
-use crate::log::timeline::{NODE_FILTER, Timeline};
-use crate::offspring::Offspring;
-use crate::program::{APPLICATION, Entered};
-use crate::{Result, explain, foreign};
+use crate::program::{Program, Programs};
+use crate::watchdog::YIELD_LIMIT;
+use crate::{Result, system};
+
+const USED_THREAD: &str = "warning: this thread has seeded its hash maps already, so their order and \
+    `rand` may not follow the simulation's seed. Use a `Sweep` or `Sweep::replay`, which give each run a new thread";
 
 /// A service with a state of type `S`, and the checks of a test.
 ///
@@ -27,9 +27,9 @@ use crate::{Result, explain, foreign};
 /// them, and a restart runs the service again. A graceful restart has a [grace period](Self::grace_period).
 #[must_use]
 pub struct Simulation<S> {
-    launch: Launch,
-    /// Whether `start` has returned a state on any node.
-    has_started: Rc<Cell<bool>>,
+    programs: Programs,
+    pub(crate) simulates_std: bool,
+    yield_limit: Duration,
     grace_period: Duration,
     configure: Vec<Configure>,
     invariants: Vec<Invariant<S>>,
@@ -53,24 +53,10 @@ impl<S: 'static> Simulation<S> {
         E: fmt::Display + 'static,
         F: fmt::Display + 'static,
     {
-        let service = Rc::new((start, run));
-        let has_started = Rc::new(Cell::new(false));
-        let of_services = Rc::clone(&has_started);
-        let launch: Launch = Box::new(move |handle, cell| {
-            let has_started = Rc::clone(&of_services);
-            let service = Rc::clone(&service);
-            Box::pin(async move {
-                let (start, run) = &*service;
-                let state = start(handle).await.map_err(|error| error.to_string())?;
-                has_started.set(true);
-                let state = cell.get_or_init(|| Box::new(state)).downcast_ref();
-                let ran = run(state.expect("the cell holds this state")).await;
-                Ok(ran.map_err(|error| error.to_string())?)
-            })
-        });
         Self {
-            launch,
-            has_started,
+            programs: Programs::new(Program::new(start, run)),
+            simulates_std: false,
+            yield_limit: YIELD_LIMIT,
             grace_period: GRACE_PERIOD,
             configure: Vec::new(),
             invariants: Vec::new(),
@@ -80,6 +66,127 @@ impl<S: 'static> Simulation<S> {
             #[cfg(feature = "report")]
             report: None,
         }
+    }
+
+    /// Runs a further program on the host of this name, or on the hosts `NAME-1`, `NAME-2` and so on. The program of
+    /// [`new`](Self::new) is the main one, and runs on all hosts that are left.
+    ///
+    /// [`Faults`](crate::Faults) names hosts, and so does `[[member]]` in a scenario. A check finds the program with
+    /// [`Cluster::program`]. A run fails if a program has no host, or a host has two.
+    ///
+    /// ```
+    /// # #[cfg(feature = "tokio")] {
+    /// use std::time::Duration;
+    ///
+    /// use serf_io::net::{TcpListener, TcpStream};
+    /// use serf_sim_runtime::{Faults, Handle, Program, Result, Simulation, Sweep};
+    ///
+    /// async fn listen(_: Handle) -> Result<TcpListener> {
+    ///     Ok(TcpListener::bind("0.0.0.0:80").await?)
+    /// }
+    ///
+    /// async fn serve(listener: &TcpListener) -> Result {
+    ///     loop {
+    ///         listener.accept().await?;
+    ///     }
+    /// }
+    ///
+    /// async fn idle(_: &()) -> Result {
+    ///     std::future::pending().await
+    /// }
+    ///
+    /// let simulation = || {
+    ///     let client = Program::new(async |_| -> Result { Ok(()) }, idle).without_serf();
+    ///     Simulation::new(listen, serve)
+    ///         .without_serf()
+    ///         .supervisor(Duration::from_secs(1))
+    ///         .program("client", client)
+    ///         .on_tokio()
+    ///         .after_healing(async |cluster| {
+    ///             for (host, _) in cluster.program::<()>("client").iter() {
+    ///                 host.spawn(TcpStream::connect("server:80")).await.ok_or("stopped")??;
+    ///             }
+    ///             Ok(())
+    ///         })
+    /// };
+    /// let faults = Faults::new(Duration::from_secs(30)).host("server").hosts("client", 2).spare("client");
+    /// Sweep::new(0..2).run(|seed| faults.draw(seed), simulation)?;
+    /// # }
+    /// # Ok::<(), serf_sim_runtime::SweepError>(())
+    /// ```
+    pub fn program(mut self, hosts: &str, program: Program) -> Self {
+        self.programs.add(hosts, program);
+        self
+    }
+
+    /// Applies [`Program::without_serf`] to the main program.
+    pub fn without_serf(mut self) -> Self {
+        self.programs.change_main(Program::without_serf);
+        self
+    }
+
+    /// Applies [`Program::supervisor`] to the main program, which is then restarted after an error or an exit.
+    ///
+    /// # Panics
+    /// Panics if `delay` is zero.
+    pub fn supervisor(mut self, delay: Duration) -> Self {
+        self.programs.change_main(|main| main.supervisor(delay));
+        self
+    }
+
+    /// Applies [`Program::allow_exit`] to the main program, whose `run` may then return when its work is done.
+    pub fn allow_exit(mut self) -> Self {
+        self.programs.change_main(Program::allow_exit);
+        self
+    }
+
+    /// Makes the standard library follow the simulation, also in dependencies.
+    ///
+    /// | What | Follows |
+    /// |---|---|
+    /// | `Instant`, `SystemTime` | the clocks of the node, with their faults. A check sees the true simulated time |
+    /// | `HashMap`, `HashSet`, `rand`, `getrandom` | the seed |
+    /// | `ToSocketAddrs` | the names of the hosts |
+    ///
+    /// This concerns only the thread of the run, while that lasts. Hash maps and `rand` are seeded once for each
+    /// thread, so they need a new one: a [`Sweep`](crate::Sweep) and [`Sweep::replay`](crate::Sweep::replay) provide
+    /// it, and [`run`](Self::run) warns if it has none. Those two also make one run whose result they discard, in which
+    /// libraries initialise their statics.
+    ///
+    /// It needs Linux with a dynamically linked glibc, on x86-64 or AArch64. A run checks at its start that it is in
+    /// effect, and fails with the reason if it is not.
+    ///
+    /// ```
+    /// # #[cfg(all(target_os = "linux", target_env = "gnu"))] {
+    /// use std::time::{Duration, Instant};
+    ///
+    /// use serf_sim_runtime::{Handle, Result, Simulation, Sweep, Trial};
+    ///
+    /// async fn run(node: &Handle) -> Result {
+    ///     let began = Instant::now();
+    ///     node.sleep(Duration::from_secs(60)).await?;
+    ///     assert_eq!(began.elapsed().as_secs(), 60);
+    ///     Ok(())
+    /// }
+    ///
+    /// let scenario = Trial::parse("lasts = '2m'\ncluster.nodes = 1")?;
+    /// let start = async |node| -> Result<Handle> { Ok(node) };
+    /// Sweep::replay(&scenario, 0, || Simulation::new(start, run).simulate_std())?;
+    /// # }
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn simulate_std(mut self) -> Self {
+        self.simulates_std = true;
+        self
+    }
+
+    /// Sets for how much real time a node may run without yielding. The default is 30 seconds.
+    ///
+    /// A node that exceeds it is deadlocked, or blocks the thread that all nodes share. Nothing can interrupt it, so
+    /// the simulator prints the seed and the node's name, and ends the test binary with the exit code 101.
+    pub fn yield_limit(mut self, limit: Duration) -> Self {
+        self.yield_limit = limit;
+        self
     }
 
     /// Changes the scenario's hosts before their nodes start, for example with [`World::configure_tags`].
@@ -146,7 +253,10 @@ impl<S: 'static> Simulation<S> {
     /// Fails, with the name of the node, if:
     ///
     /// - a task panics;
-    /// - the service returns an error, unless the simulator has stopped its node or makes it leave;
+    /// - the service returns an error, unless the simulator has stopped its node or makes it leave, or it has a
+    ///   [supervisor](Self::supervisor);
+    /// - a process on tokio exits without being asked to;
+    /// - the service tries to open a real socket;
     /// - the service starts on no node, or tries to join on all and succeeds on none;
     /// - the service outlasts its [grace period](Self::grace_period);
     /// - a task can never finish, or keeps running without letting time pass;
@@ -155,140 +265,14 @@ impl<S: 'static> Simulation<S> {
     /// Also fails if a check of the test or of the protocol does, or an expectation of the scenario. A scenario
     /// with `expect.recovers` is refused, and so is a call inside a tokio runtime.
     pub fn run(self, scenario: &Trial, seed: u64) -> Result<Report, Failure> {
+        if self.simulates_std && serf_sim_libc::check().is_ok() {
+            static WARNING: Once = Once::new();
+            let (_entropy, has_seeded_maps) = system::seed_thread(seed);
+            if !has_seeded_maps {
+                WARNING.call_once(|| show_progress(USED_THREAD));
+            }
+        }
         self.run_for_sweep(scenario, seed, None)
-    }
-
-    /// `drawn_from` is the seed with which a `Sweep` gets to this run, if one does. It can differ after shrinking.
-    #[cfg_attr(not(feature = "report"), expect(unused_mut))]
-    pub(crate) fn run_for_sweep(
-        mut self,
-        scenario: &Trial,
-        seed: u64,
-        drawn_from: Option<u64>,
-    ) -> Result<Report, Failure> {
-        let refuse = |expected, found| World::builder(seed).build().failure(expected, found);
-        if scenario.recovers {
-            let found = "`expect.recovers` ends a run with traffic that a service cannot tell from \
-                         its own; remove it, and use `after_healing`";
-            return Err(refuse("the scenario is valid", found.to_owned()));
-        }
-        if let Some(found) = foreign::refusal() {
-            return Err(refuse(foreign::EXPECTED, found));
-        }
-
-        let purpose = testing::purpose();
-        let is_quiet = purpose.is_some_and(|purpose| purpose != Purpose::First);
-        let mut keeps_lines = purpose.is_some();
-        let mut checks: Vec<Box<dyn Check>> = Vec::new();
-        #[cfg(feature = "report")]
-        let path = self
-            .report
-            .take()
-            .filter(|_| purpose != Some(Purpose::Rerun));
-        #[cfg(feature = "report")]
-        if path.is_some() {
-            keeps_lines = true;
-            checks.push(Box::new(serf_sim::chronicle::Chronicle::default()));
-        }
-        Timeline::begin(keeps_lines);
-        let logging = subscriber::install(is_quiet, purpose.map(|_| seed))
-            .map_err(|found| refuse("the environment is valid", found))?;
-        let (mut report, world, ended) = self.play(scenario, seed, checks, drawn_from.is_some());
-        drop(logging);
-        let timeline = Timeline::end();
-        if !is_quiet {
-            warn_of_unknown_nodes(&timeline.selected, &world);
-        }
-
-        report.failure = ended.clone().err().map(Into::into);
-        if ended.is_err() {
-            testing::explain(explain::details(scenario, &report, &timeline));
-        }
-        #[cfg(feature = "report")]
-        let ended = ended.and(path.map_or(Ok(()), |path| {
-            let repeat = testing::command(drawn_from.unwrap_or(seed));
-            explain::write_report(&path, &repeat, scenario, &report, &timeline, &world)
-        }));
-        ended.map(|()| report)
-    }
-
-    /// Runs the services and the checks, and drops them.
-    fn play(
-        self,
-        scenario: &Trial,
-        seed: u64,
-        checks: Vec<Box<dyn Check>>,
-        is_strict: bool,
-    ) -> (Report, World, Result<(), Failure>) {
-        let mut bridge = Bridge::new(seed, self.launch);
-        bridge.grace_period = self.grace_period;
-        #[cfg(feature = "tokio")]
-        let _scope = self.tokio.install(&mut bridge);
-        let queue = Arc::clone(&bridge.executor.queue);
-        let test = Rc::new(RefCell::new(Test {
-            bridge,
-            configure: self.configure,
-            invariants: self.invariants,
-            is_strict,
-        }));
-        let offspring = Offspring::watch();
-        let entered = Entered::new(test.clone());
-        let (report, mut world) = scenario.run_hosting(seed, checks, APPLICATION);
-        // A service may end its threads when it stops, before they have done their work.
-        let companion = foreign::companion(offspring.as_ref());
-        let mut ended = match report.failure.clone() {
-            Some(wrong) => Err(world.failure(&wrong.expected, wrong.found)),
-            None => conclude(&test, self.after_healing, scenario, &mut world),
-        };
-        let clocks = test.borrow().bridge.clocks();
-        let futile_joins = test.borrow().bridge.futile_joins(&world);
-        if let (Err(failure), Some(remark)) =
-            (&mut ended, test.borrow().bridge.missing_join(&world))
-        {
-            failure.found += remark;
-        }
-        test.borrow_mut().bridge.kill_all(&mut world);
-        drop((entered, test));
-
-        if ended.is_ok() && !self.has_started.get() {
-            let found = "`start` has not returned on any node, so `run` was never called";
-            ended = Err(world.failure("a service starts", found.to_owned()));
-        }
-        if let Some(found) = futile_joins {
-            blame(&mut ended, "a service finds its cluster", found, &world);
-        }
-        let remains = || foreign::remains(&queue, offspring.as_ref(), &world);
-        let has_advice = |failure: &Failure| {
-            failure.expected == foreign::EXPECTED || failure.found.contains(foreign::ADVICE)
-        };
-        if let Some(found) = companion.or_else(remains)
-            && !ended.as_ref().is_err_and(has_advice)
-        {
-            blame(&mut ended, foreign::EXPECTED, found, &world);
-        }
-        if is_strict
-            && ended.is_ok()
-            && let Some(found) = foreign::escaped_handle(&clocks, &world)
-        {
-            ended = Err(world.failure(CONCLUSIVE, found));
-        }
-        (report, world, ended)
-    }
-}
-
-/// Fails a run for something that was found at its end, or adds that to the failure that it has.
-fn blame(ended: &mut Result<(), Failure>, expected: &str, found: String, world: &World) {
-    match ended {
-        Ok(()) => *ended = Err(world.failure(expected, found)),
-        Err(failure) => failure.found += &format!("; the likely cause: {found}"),
-    }
-}
-
-fn warn_of_unknown_nodes(selected: &[String], world: &World) {
-    for name in selected {
-        if name != "test" && !(0..world.len()).any(|node| world.name(node) == name.as_str()) {
-            eprintln!("warning: {NODE_FILTER} has '{name}', but no node has that name");
-        }
     }
 }
 

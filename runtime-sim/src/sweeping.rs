@@ -5,17 +5,20 @@ use std::fmt;
 use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use serf_runtime::testing::{self, Attempt, Purpose, SeedError};
-use serf_sim::scenario::Trial;
+use serf_sim::Failure;
 use serf_sim::scenario::model::Model;
-use tracing::{Dispatch, dispatcher};
+use serf_sim::scenario::{Report, Trial};
 
 use crate::checks::CONCLUSIVE;
 use crate::kept::Kept;
+use crate::runner::Runner;
 use crate::shrink::{shrink, signature};
 use crate::simulation::Simulation;
+use crate::sometimes::Tally;
 
 const SHRINK_RUNS: usize = 200;
 
@@ -39,6 +42,7 @@ pub struct Sweep {
     threads: Option<NonZeroUsize>,
     shrink_runs: usize,
     failures: Option<PathBuf>,
+    sometimes: Vec<String>,
 }
 
 impl Sweep {
@@ -49,6 +53,7 @@ impl Sweep {
             threads: None,
             shrink_runs: SHRINK_RUNS,
             failures: None,
+            sometimes: Vec::new(),
         }
     }
 
@@ -73,12 +78,56 @@ impl Sweep {
         self
     }
 
+    /// Requires that some seed calls [`happened`](crate::happened) with this event, such as `"a failover"`.
+    ///
+    /// A sweep whose faults never cause it has not tested it, and so fails. Otherwise it prints in how many seeds
+    /// the event happened. Each shard is judged by itself, and nothing is required if `SERF_SEEDS` is a single seed.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use serf_sim_runtime::*;
+    /// # async fn start(node: Handle) -> Result<View> { Ok(node.view().await?) }
+    /// # async fn run(_: &View) -> Result { Ok(()) }
+    /// let simulation = || {
+    ///     Simulation::new(start, run).every(Duration::from_secs(1), |cluster| {
+    ///         if cluster.iter().any(|(_, view)| view.alive().len() == 1) {
+    ///             happened("a node is alone");
+    ///         }
+    ///         Ok(())
+    ///     })
+    /// };
+    /// let faults = |seed| faults_of(&[FaultKind::Partition], seed, 3, Duration::from_secs(60));
+    /// Sweep::new(0..5).sometimes("a node is alone").run(faults, simulation)?;
+    /// # Ok::<(), SweepError>(())
+    /// ```
+    pub fn sometimes(mut self, event: &str) -> Self {
+        self.sometimes.push(event.to_owned());
+        self
+    }
+
+    /// Runs one scenario with one seed, as a sweep would.
+    ///
+    /// Unlike [`Simulation::run`], this gives a simulation that [simulates `std`](Simulation::simulate_std) a new
+    /// thread, so that its hash maps and `rand` repeat too.
+    ///
+    /// # Errors
+    /// Fails as [`Simulation::run`] does.
+    pub fn replay<S: 'static>(
+        scenario: &Trial,
+        seed: u64,
+        simulation: impl Fn() -> Simulation<S> + Sync,
+    ) -> Result<Report, Failure> {
+        let (report, _) = Runner::new(simulation).run(scenario, seed, None)?;
+        Ok(report)
+    }
+
     /// Runs each seed's `scenario` on a new `simulation`. Create all state of the test inside that function.
     ///
     /// # Errors
     /// Returns the failure of the lowest seed. A seed also fails if two of its runs differ, or if anything in it
     /// panics, even if that is caught. Unlike [`Simulation::run`], a sweep also fails if a handle outlives its run,
-    /// or a check looks only for nodes that are down.
+    /// or a check looks only for nodes that are down. If all seeds pass, it fails for an event of
+    /// [`sometimes`](Self::sometimes) that none of them had.
     ///
     /// # Panics
     /// Panics if an environment variable is malformed, there is no seed to run, or a file of the
@@ -88,11 +137,9 @@ impl Sweep {
         scenario: impl Fn(u64) -> Trial + Sync,
         simulation: impl Fn() -> Simulation<S> + Sync,
     ) -> Result<(), SweepError> {
-        let subscriber = dispatcher::get_default(Dispatch::clone);
+        let runner = Runner::new(simulation);
         let run = |trial: &Trial, seed, drawn_from| -> crate::Result {
-            dispatcher::with_default(&subscriber, || {
-                simulation().run_for_sweep(trial, seed, Some(drawn_from))
-            })?;
+            runner.run(trial, seed, Some(drawn_from))?;
             Ok(())
         };
         let directory = self
@@ -104,19 +151,31 @@ impl Sweep {
         let rerun = |kept: &Kept<'_>| kept.rerun(|trial, seed| run(trial, seed, seed));
         if let Some((failure, trial)) = kept.as_ref().and_then(rerun) {
             let shrunk = Some((trial, failure.seed));
-            return Err(SweepError(Box::new(Found { failure, shrunk })));
+            return Err(SweepError::of_seed(failure, shrunk));
         }
-        let test = |seed| run(&scenario(seed), seed, seed);
+        let tally = Mutex::new(Tally::default());
+        let tally = || tally.lock().unwrap_or_else(PoisonError::into_inner);
+        let test = |seed| -> crate::Result {
+            let (_, events) = runner.run(&scenario(seed), seed, Some(seed))?;
+            tally().add(seed, events);
+            Ok(())
+        };
         let Err(failure) = testing::sweep_in_parallel(self.seeds.clone(), self.threads, test)
         else {
-            return Ok(());
+            return self.require_events(&tally());
         };
         // As before, the runs are on another thread, which is outside of the caller's async runtime.
         let mut errors = testing::on_threads(1, || {
             let attempt = |purpose, model: &Model, seed| {
                 Attempt::run(purpose, || run(&model.clone().into(), seed, failure.seed))
             };
-            self.investigate(failure.clone(), scenario(failure.seed).model(), &attempt)
+            let original = scenario(failure.seed).model();
+            self.investigate(
+                failure.clone(),
+                original,
+                runner.uses_new_threads(),
+                &attempt,
+            )
         });
         let mut error = errors.swap_remove(0);
         if let Some((kept, (trial, _))) = kept.zip(error.shrunk()) {
@@ -133,10 +192,26 @@ impl Sweep {
         Err(error)
     }
 
+    fn require_events(&self, tally: &Tally) -> Result<(), SweepError> {
+        // The command that repeats one seed must show that seed's result.
+        if testing::repeats_one_seed() {
+            return Ok(());
+        }
+        tally.judge(&self.sometimes).map_err(|reason| {
+            let first = tally.seeds.first().copied().unwrap_or_default();
+            SweepError(Box::new(Found {
+                failure: testing::of_whole_sweep(first, reason),
+                shrunk: None,
+                is_of_seed: false,
+            }))
+        })
+    }
+
     fn investigate(
         &self,
         mut failure: SeedError,
         original: Model,
+        needs_new_thread: bool,
         attempt: &dyn Fn(Purpose, &Model, u64) -> Attempt,
     ) -> SweepError {
         let faults_before = original.faults.len();
@@ -155,11 +230,15 @@ impl Sweep {
         match last.failure() {
             _ if !can_shrink => {}
             Some(reason) => {
+                let call = match needs_new_thread {
+                    true => format!("Sweep::replay(&scenario, {seed}, simulation)"),
+                    false => format!("simulation().run(&scenario, {seed})"),
+                };
                 failure.details = format!(
                     "Shrunk to {} of {faults_before} faults: {reason}\n{}\n\n\
                      To keep it as a regression test:\n\n\
                      let scenario = Trial::parse(r#\"\n{}\"#)?;\n\
-                     simulation().run(&scenario, {seed})?;",
+                     {call}?;",
                     model.faults.len(),
                     last.details(),
                     model.to_toml().replace("\n\n", "\n"),
@@ -172,7 +251,7 @@ impl Sweep {
                     "\n\nA shrunk run does not repeat, so the test is not deterministic.";
             }
         }
-        SweepError(Box::new(Found { failure, shrunk }))
+        SweepError::of_seed(failure, shrunk)
     }
 
     fn shrink(
@@ -215,10 +294,20 @@ pub struct SweepError(Box<Found>);
 struct Found {
     failure: SeedError,
     shrunk: Option<(Trial, u64)>,
+    /// Whether one seed has failed, or else the sweep as a whole.
+    is_of_seed: bool,
 }
 
 impl SweepError {
-    /// Returns the seed that failed, and why.
+    fn of_seed(failure: SeedError, shrunk: Option<(Trial, u64)>) -> Self {
+        Self(Box::new(Found {
+            failure,
+            shrunk,
+            is_of_seed: true,
+        }))
+    }
+
+    /// Returns the seed that failed, and why. If an event of [`Sweep::sometimes`] is missing, that is the first seed.
     #[must_use]
     pub fn failure(&self) -> &SeedError {
         &self.0.failure
@@ -237,7 +326,10 @@ impl SweepError {
 
 impl fmt::Display for SweepError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.failure.fmt(f)
+        match self.0.is_of_seed {
+            true => self.0.failure.fmt(f),
+            false => write!(f, "the sweep failed: {}", self.0.failure.reason),
+        }
     }
 }
 

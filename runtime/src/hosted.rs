@@ -196,6 +196,12 @@ impl Hosted {
         }
     }
 
+    /// Returns `true` once [`Handle::request_stop`] has been called.
+    #[must_use]
+    pub fn has_stop_request(handle: &Handle) -> bool {
+        handle.shared.stop.peek()
+    }
+
     /// Returns `true` if the service has ever asked whether it should stop.
     #[must_use]
     pub fn handles_stop_requests(handle: &Handle) -> bool {

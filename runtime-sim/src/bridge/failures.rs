@@ -9,6 +9,7 @@ use crate::foreign;
 const NO_ERROR: &str = "no service returns an error";
 const NO_PANIC: &str = "no task panics";
 const FINISHES: &str = "every task can finish";
+const NO_SOCKET: &str = "no service reaches the real network";
 const BUSY: &str = "keeps running without letting time pass";
 
 /// The steps that one instant may take: this many, and more for each node.
@@ -46,6 +47,8 @@ impl Bridge {
         trouble: Trouble,
         world: &mut World,
     ) {
+        // A socket that was refused is the likely cause of an error or a panic.
+        self.check_sockets(world);
         let task = describe(node, role, world);
         let instance = node.and_then(|it| self.instances.get(&it));
         let has_stopped = instance.is_some_and(|it| it.hosted.is_none());
@@ -53,9 +56,7 @@ impl Bridge {
             Trouble::Error(error) if node.is_none() => world.fail("the test's checks hold", error),
             Trouble::Error(error) => {
                 // A service cannot help that its calls fail when the scenario stops its node.
-                let is_leaving = node.is_some_and(|it| world.process(it).is_leaving());
-                let has_asked = instance.is_some_and(|it| it.history.has_asked_to_stop);
-                let is_excused = (has_stopped || is_leaving) && !has_asked;
+                let is_excused = node.is_some_and(|it| self.is_node_taken_away(it, world));
                 if !is_excused {
                     let advice = foreign::correction(&error).unwrap_or_default();
                     world.fail(NO_ERROR, format!("{task} failed: {error}{advice}"));
@@ -78,8 +79,22 @@ impl Bridge {
         }
     }
 
+    /// Fails the run if a node has tried to open a real socket.
+    pub(crate) fn check_sockets(&self, world: &mut World) {
+        if let Some(node) = self.system.socket_opener.get() {
+            let found = format!(
+                "the service of {} has tried to open a real socket: use `serf_io::net` for sockets, \
+                 without `from_std`, and run with `Simulation::on_tokio`. Give a library that dials by \
+                 itself a stream or a connector",
+                world.name(node)
+            );
+            world.fail(NO_SOCKET, found);
+        }
+    }
+
     /// Fails the run if its tasks keep each other busy, so that time cannot pass.
     pub(super) fn check_progress(&mut self, world: &mut World) {
+        self.check_sockets(world);
         if let Some(found) = foreign::intrusion(&self.executor.queue, world) {
             return world.fail(foreign::EXPECTED, found);
         }
@@ -101,22 +116,37 @@ impl Bridge {
 
     /// Returns why the nodes would never have formed their cluster, if only the scenario has made them one.
     pub(crate) fn futile_joins(&self, world: &World) -> Option<String> {
-        let have_all_tried = world.len() > 1 && self.joins.tried.len() == world.len();
+        let members = Vec::from_iter(self.programs.hosts(true));
+        let have_all_tried =
+            members.len() > 1 && members.iter().all(|it| self.joins.tried.contains(it));
         (have_all_tried && !self.joins.has_any_succeeded).then(|| {
             format!(
                 "every service has tried to join, and no join has succeeded. Check the seeds: nodes \
                  have names such as '{}'",
-                world.name(0)
+                world.name(members[0])
             )
         })
     }
 
+    /// Describes a join on a host that was to stay out of Serf's cluster.
+    pub(crate) fn stray_join(&self, world: &World) -> Option<String> {
+        let mut joiners = self.joins.tried.union(&self.joins.seeded);
+        let node = joiners.find(|&&node| !self.programs.on(node).has_serf)?;
+        Some(format!(
+            "the service of {} has tried to join, although it runs `without_serf`",
+            world.name(*node)
+        ))
+    }
+
     /// Returns a remark for a failed run in which nobody has joined the nodes.
-    pub(crate) fn missing_join(&self, world: &World) -> Option<&'static str> {
+    pub(crate) fn missing_join(&self) -> Option<&'static str> {
         let joins = &self.joins;
-        let is_missing = joins.is_needed && joins.tried.is_empty() && !joins.has_seeds;
-        (is_missing && self.runtimes.is_some() && world.len() > 1)
-            .then_some("; note that the service never joins, and on tokio nothing does that for it")
+        let is_missing = joins.is_needed && joins.tried.is_empty() && joins.seeded.is_empty();
+        let has_cluster = self.programs.hosts(true).count() > 1;
+        (is_missing && self.runtimes.is_some() && has_cluster).then_some(
+            "; note that the service never joins, and on tokio nothing does that for it. If it has no \
+             use for Serf, call `without_serf`",
+        )
     }
 
     /// Stops every node's handle, and fails the run unless all tasks then end. The world cannot continue.

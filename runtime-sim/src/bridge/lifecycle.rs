@@ -30,7 +30,8 @@ impl Bridge {
         timeline::add("started");
         let (hosted, handle) = Hosted::attach(started, environment);
         let state = StateCell::default();
-        let future = (self.launch)(handle.clone(), state.clone());
+        let program = self.programs.position(node);
+        let future = (self.programs.on(node).launch)(handle.clone(), state.clone());
         let saved = self.saved.remove(&node);
         let seed = world.seed().rotate_left(32) ^ self.runs;
         let instance = self.install(node, hosted, clocks);
@@ -39,9 +40,10 @@ impl Bridge {
         instance.service = Some(Service {
             handle,
             state: state.clone(),
+            program,
         });
         instance.history.skips_join = joined;
-        self.joins.is_needed |= !joined;
+        self.joins.is_needed |= !joined && self.programs.on(node).has_serf;
         // As after `bind`, the service runs until its first wait before the node emits any event.
         self.run_main(node, future, state, world);
         if joined {
@@ -63,7 +65,8 @@ impl Bridge {
                 let _kept = &state;
                 main.as_mut().poll(cx)
             });
-            runtimes.start(node, Box::pin(main), wakeup, world);
+            let start = || runtimes.start(node, Box::pin(main), wakeup, world);
+            self.system.create_runtime(start);
             world.process(node).linger();
             return self.run_runtime(node, world);
         }
@@ -123,6 +126,7 @@ impl Bridge {
     /// Drops a node's tasks and state. Its node and its disk are out of their reach by then.
     pub(super) fn kill(&mut self, node: usize, world: &mut World) {
         self.stop_requests.remove(&node);
+        self.supervisors.cancel(node);
         let mut instance = self.instances.remove(&node);
         if let Some(disk) = instance.as_mut().and_then(|it| it.disk.take()) {
             self.saved.insert(node, disk.close(&world.process(node)));
@@ -141,7 +145,9 @@ impl Bridge {
     /// Drops what is left of a run, one task at a time: a second panic in one drop would abort the test.
     pub(crate) fn kill_all(&mut self, world: &mut World) {
         while let Some((&node, _)) = self.instances.first_key_value() {
+            timeline::enter(Some(node), world);
             timeline::as_crash(|| self.kill(node, world));
         }
+        timeline::enter(None, world);
     }
 }

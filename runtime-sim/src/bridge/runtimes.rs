@@ -11,7 +11,7 @@ use serf_sim::{Instant, State, World};
 
 use super::Bridge;
 use crate::Result;
-use crate::executor::{LocalFuture, Role, Trouble};
+use crate::executor::{LocalFuture, Trouble};
 use crate::log::timeline;
 use crate::wakers::Wakeup;
 
@@ -76,17 +76,14 @@ impl Bridge {
         }
         timeline::enter(Some(node), world);
         instance.sync(&mut world.process(node));
+        instance.note_stop_request(false);
         let polled = runtimes.run(node, world);
+        instance.note_stop_request(true);
         if let Some(disk) = &mut instance.disk {
             disk.sync(&mut world.process(node));
         }
         if let Poll::Ready(result) = polled {
-            if let Err(trouble) = result {
-                self.report(Some(node), Role::Service, trouble, world);
-            }
-            if !world.has_failed() {
-                self.exit(node, world);
-            }
+            self.end_process(node, result, world);
         }
     }
 

@@ -18,9 +18,9 @@ use serf_runtime::{BindError, Events, Handle, Options};
 use serf_sim::{Instant, State, World};
 
 use self::net::Sockets;
+use crate::application::{APPLICATION, Entered, Tenant};
 use crate::bridge::Bridge;
 use crate::executor::Role;
-use crate::program::{APPLICATION, Entered, Program};
 
 /// The addresses of hosts follow this one.
 const TEST_HOST: Ipv4Addr = Ipv4Addr::new(10, 128, 0, 0);
@@ -69,7 +69,7 @@ struct Suite {
     sockets: Sockets,
 }
 
-impl Program for Suite {
+impl Tenant for Suite {
     fn configure(&mut self, _world: &mut World) {}
 
     fn run(&mut self, world: &mut World) -> Instant {
@@ -139,7 +139,7 @@ fn is_up(host: usize, world: &World) -> bool {
 /// # Panics
 /// Panics if it fails, or takes more than a simulated hour.
 pub fn run(seed: u64, test: impl Future<Output = ()> + 'static) {
-    let mut bridge = Bridge::new(seed, Box::new(|_, _| unreachable!("there is no scenario")));
+    let mut bridge = Bridge::new(seed, Rc::default());
     let future = Box::pin(async {
         test.await;
         Ok(())

@@ -11,6 +11,7 @@ use serf_runtime::testing::panics;
 use serf_sim::{Instant, World};
 
 use super::chain::Traffic;
+use crate::watchdog;
 
 /// The environment variable that selects nodes, by names that are separated by commas.
 pub(crate) const NODE_FILTER: &str = "SERF_LOG_NODE";
@@ -98,6 +99,7 @@ impl Timeline {
 
 /// Attributes what follows to a node, or to the test.
 pub(crate) fn enter(node: Option<usize>, world: &World) {
+    watchdog::step(node, world.now());
     PLACE.set(Place {
         at: world.now().since(Instant::ZERO),
         node: node.map(|index| world.name(index).clone()),

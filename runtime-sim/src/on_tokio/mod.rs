@@ -60,7 +60,8 @@ impl<S> Simulation<S> {
     /// `tokio::spawn`, `tokio::time` and the like then work, and the sockets and files of `serf-io` are simulated.
     /// `start` and `run` are the whole of the process's `main`, and the simulator does nothing in their place:
     ///
-    /// - The process exits when `run` returns, which drops its other tasks.
+    /// - The process exits when `run` returns, which drops its other tasks. Unless it was asked to stop, that fails the
+    ///   run; see [`supervisor`](Self::supervisor) and [`allow_exit`](Self::allow_exit).
     /// - A node is in a cluster only if the scenario begins joined, or through its own join, seeds or snapshot.
     /// - A request to stop kills a service that waits neither for a signal of `serf-io` nor for
     ///   [`Handle::stop_requested`](crate::Handle::stop_requested).

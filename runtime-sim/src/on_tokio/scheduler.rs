@@ -4,7 +4,7 @@
 //! between two the future in `block_on` looks whether any are left.
 
 use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Wake, Waker};
@@ -122,6 +122,8 @@ impl Scheduler {
             of_pool.store(true, Relaxed);
             "tokio-blocking".to_owned()
         });
+        // That thread ends before it takes any work, so `tokio::fs` and tokio's lookups reach nothing real.
+        builder.on_thread_start(|| resume_unwind(Box::new(())));
         #[cfg(tokio_unstable)]
         builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
         let runtime = builder

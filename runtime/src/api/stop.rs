@@ -33,6 +33,12 @@ impl StopRequest {
         self.sender.is_closed()
     }
 
+    /// Like [`is_made`](Self::is_made), for a simulator, whose question does not count as handling the request.
+    #[cfg(feature = "internal")]
+    pub(crate) fn peek(&self) -> bool {
+        self.sender.is_closed()
+    }
+
     pub(crate) async fn wait(&self) {
         if !self.is_made() {
             let _closed = self.receiver.recv().await;

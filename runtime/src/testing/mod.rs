@@ -19,9 +19,9 @@ pub use sweep::{SeedError, command, describe, sweep};
 #[cfg(feature = "internal")]
 pub use self::{
     attempt::Attempt,
-    parallel::{on_threads, sweep_in_parallel, thread_count},
+    parallel::{on_new_thread, on_threads, sweep_in_parallel, thread_count},
     seeds::{repeats_one_seed, show_progress},
-    sweep::{command_of_test, judge},
+    sweep::{command_of_test, judge, of_whole_sweep},
     transcript::{Purpose, explain, purpose, record_step},
 };
 

@@ -58,6 +58,23 @@ impl Watch {
     }
 }
 
+/// All that a thread knows about panics, so that another thread can continue its run.
+#[derive(Default)]
+pub(super) struct Record {
+    panics: Vec<Panic>,
+    is_silent: bool,
+}
+
+impl Record {
+    /// Replaces that of the current thread.
+    pub(super) fn swap(new: Self) -> Self {
+        Self {
+            panics: PANICS.replace(new.panics),
+            is_silent: IS_SILENT.replace(new.is_silent),
+        }
+    }
+}
+
 /// Keeps the panics that `run` catches from being printed, and from the watches that started before it.
 pub(super) fn hidden<T>(run: impl FnOnce() -> T) -> T {
     let earlier = PANICS.with_borrow(Vec::len);

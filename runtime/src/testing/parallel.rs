@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::ops::Range;
-use std::panic::resume_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Mutex;
 use std::thread;
 
 use super::attempt::TestResult;
+use super::panics::Record;
 use super::seeds::{self, Seeds};
 use super::sweep::{SeedError, judge};
+use super::transcript::Transcript;
 use crate::threads::lock;
 
 /// One passing seed in this many is run twice. It is a prime, so that the usual shards all get their part.
@@ -77,4 +79,25 @@ pub fn on_threads<T: Send>(count: usize, work: impl Fn() -> T + Sync) -> Vec<T> 
             .map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
             .collect()
     })
+}
+
+/// Calls `work` on one new thread, whose steps and panics count as those of the caller's run.
+pub fn on_new_thread<T: Send>(work: impl Fn() -> T + Sync) -> T {
+    let lent = Mutex::new((Transcript::swap(None), Record::swap(Record::default())));
+    // This hands both to the new thread, later back, and then to the caller.
+    let exchange = || {
+        let mut lent = lock(&lent);
+        let (transcript, panics) = std::mem::take(&mut *lent);
+        *lent = (Transcript::swap(transcript), Record::swap(panics));
+    };
+    let mut results = on_threads(1, || {
+        exchange();
+        let result = catch_unwind(AssertUnwindSafe(&work));
+        exchange();
+        result
+    });
+    exchange();
+    results
+        .swap_remove(0)
+        .unwrap_or_else(|panic| resume_unwind(panic))
 }

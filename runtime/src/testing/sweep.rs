@@ -70,6 +70,18 @@ pub fn judge(
     })
 }
 
+/// Returns the error of a sweep that fails although each of its seeds, from `first` on, has passed.
+#[must_use]
+pub fn of_whole_sweep(first: u64, reason: String) -> SeedError {
+    SeedError {
+        seed: first,
+        reason,
+        command: command_of_test(),
+        repeats: true,
+        details: String::new(),
+    }
+}
+
 /// Returns the shell command that runs the current test with this seed alone.
 ///
 /// Cargo names the package in the environment, and the test harness names the thread after the test.

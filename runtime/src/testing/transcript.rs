@@ -103,6 +103,11 @@ impl Transcript {
         (output, transcript.expect("nested runs restore it"))
     }
 
+    /// Replaces that of the current thread.
+    pub(super) fn swap(new: Option<Self>) -> Option<Self> {
+        CURRENT.replace(new)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }

@@ -3,11 +3,15 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
+mod escapes;
+mod exits;
 mod files;
 mod like_linux;
 mod options;
+mod programs;
 mod signals;
 mod sockets;
+mod standard_library;
 mod tasks;
 
 use std::cell::RefCell;
@@ -32,7 +36,10 @@ fn lasting(time: &str, nodes: usize, faults: &str) -> Trial {
 /// Returns a service that consists of this `main`.
 fn service(main: impl AsyncFn(&Handle) -> Result + 'static) -> Simulation<Handle> {
     let simulation = Simulation::new(async |node| -> Result<Handle> { Ok(node) }, main);
-    simulation.on_tokio().timer_slack(20 * MILLISECOND)
+    simulation
+        .on_tokio()
+        .allow_exit()
+        .timer_slack(20 * MILLISECOND)
 }
 
 /// Runs a service, and returns the results of those processes whose `main` has returned one.

@@ -9,6 +9,8 @@ mod redundancy;
 pub(super) mod services;
 mod sick;
 mod sites;
+#[cfg(feature = "internal")]
+mod targets;
 mod usage;
 
 use std::time::Duration;

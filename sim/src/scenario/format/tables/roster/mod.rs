@@ -69,6 +69,19 @@ impl Listed<'_> {
 }
 
 impl Roster {
+    /// Creates entries that have only a name, and perhaps a count.
+    #[cfg(feature = "internal")]
+    pub(in crate::scenario) fn of_names(entries: &[(String, Option<usize>)]) -> Self {
+        let members = entries.iter().map(|(name, count)| Member {
+            name: name.clone(),
+            count: *count,
+            preset: None,
+            tags: Tags::default(),
+            coordinate: None,
+        });
+        Self(members.collect())
+    }
+
     pub(in crate::scenario) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
