@@ -37,6 +37,7 @@ use crate::monitoring::log::Log;
 use crate::monitoring::telemetry::{Reading, Telemetry, of_health, of_process, of_services};
 use crate::security::bans::Bans;
 use crate::security::signing::Verifier;
+use crate::system::process;
 use crate::system::sync::lock;
 use health::key_age::{self, KeyAge};
 use health::{Health, Signs, address, minority, readiness};
@@ -154,7 +155,8 @@ impl Agent {
 
     /// Switches to these tokens, which disconnects the clients of earlier ones, and logs new warnings.
     pub(crate) fn set_secrets(&self, secrets: &Secrets) {
-        self.handlers.set_rpc_auth(secrets.tokens.for_handlers());
+        self.handlers
+            .set_needs_token(!secrets.tokens.rpc.is_empty());
         let before = self.secrets.send_replace(secrets.clone());
         for warning in &secrets.warnings {
             if !before.warnings.contains(warning) {
@@ -272,6 +274,7 @@ impl Agent {
             .warning(store.map(|trouble| format!("store: {trouble}")))
             .warning(snapshot.map(|trouble| format!("snapshot: {trouble}")))
             .warning(key_age::warning(self.key_age.used(stats)))
+            .warning(process::health_warning())
             .warning(self.rotation.warning())
             .warning(self.rollout_warning())
             .warning(self.verifier.health_warning())

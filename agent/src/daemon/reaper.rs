@@ -2,12 +2,13 @@
 //! process table until it waits for them.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::io;
 use std::time::Duration;
 
 use rustix::process::{Pid, WaitOptions, waitpid};
 use tokio::signal::unix::{SignalKind, signal};
+
+use crate::system::process::table::{self, Identity};
 
 /// How long the task that spawned a process has to wait for it. After that, it counts as an orphan.
 const UNCLAIMED: Duration = Duration::from_secs(5);
@@ -33,25 +34,11 @@ pub(super) async fn run() -> io::Result<()> {
     }
 }
 
-/// Identifies a process, even if its id is reused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Process {
-    id: i32,
-    started: u64,
-}
-
 /// The children of a process that have ended and were not waited for.
-fn zombies(parent: u32) -> impl Iterator<Item = Process> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(move |entry| {
-        let id = entry.file_name().to_str()?.parse().ok()?;
-        let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
-        // The fields follow the name, which is in parentheses and may contain any character.
-        let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-        let started = fields.get(19)?.parse().ok()?;
-        let child = fields[0] == "Z" && fields[1].parse() == Ok(parent);
-        child.then_some(Process { id, started })
-    })
+fn zombies(parent: u32) -> impl Iterator<Item = Identity> {
+    let rows = table::all().into_iter().flatten();
+    rows.filter(move |row| row.is_zombie && row.parent == parent.cast_signed())
+        .map(|row| row.process)
 }
 
 #[cfg(test)]

@@ -15,11 +15,13 @@ use crate::config::Join;
 use crate::diagnostics::demo::Demo;
 use crate::monitoring::printer::{self, STDERR};
 use crate::monitoring::telemetry;
-use crate::system::tasks;
+use crate::system::{process, tasks};
 
 /// Runs an agent until it leaves, is stopped, or fails to start. With a demo, it prints no banner.
 pub(crate) async fn run(source: Source, demo: Option<Arc<Demo>>) -> Result<ExitCode, String> {
     let ended = live(&source, demo).await;
+    // A failed start and a second signal skip the orderly stop.
+    process::end_all().await;
     printer::finish(OUTPUT_LIMIT);
     ended.map_err(|text| format!("==> {text}"))
 }

@@ -28,7 +28,7 @@ use crate::monitoring::syslog::Syslog;
 use crate::monitoring::telemetry::{self, Sinks, StateUsage};
 use crate::rpc::stream::socket_path;
 use crate::server::rpc::{self, Listener};
-use crate::system::{secrets, tasks};
+use crate::system::{process, secrets, tasks};
 
 /// An agent whose parts all run.
 pub(super) struct Started {
@@ -70,6 +70,7 @@ pub(super) async fn start(source: &Source, demo: Option<Arc<Demo>>) -> Result<St
     let store = open_store(&mut loaded)
         .await
         .map_err(|error| format!("Failed to start the Serf agent: {error}"))?;
+    process::take_over(&loaded.settings.node_name).await;
     let checkpoints = store.as_ref().map(Store::checkpoints);
     let stored_keys = returned_keys::Known::load(store.as_ref());
     let (agent, node_events) = assemble(&loaded, &bind, log, store, handover).await?;

@@ -11,6 +11,7 @@ use super::signals::Signals;
 use super::start::Started;
 use super::{network, supervisor};
 use crate::monitoring::printer;
+use crate::system::process;
 
 /// The timeout of a leave that a signal has requested.
 const LEAVE_LIMIT: Duration = Duration::from_secs(3);
@@ -22,7 +23,7 @@ const HANDLERS_LIMIT: Duration = Duration::from_secs(1);
 const STORE_LIMIT: Duration = Duration::from_secs(2);
 
 /// More than a stop takes besides its wait for handlers.
-const OTHER_STEPS_LIMIT: Duration = Duration::from_secs(10);
+const OTHER_STEPS_LIMIT: Duration = Duration::from_secs(10).saturating_add(process::END_LIMIT);
 
 /// How many gossip intervals the stop waits for events and queries to be sent.
 const LAST_ROUNDS: u32 = 3;
@@ -37,7 +38,7 @@ pub(super) const OUTPUT_LIMIT: Duration = Duration::from_secs(1);
 pub(super) struct Stop {
     started: Started,
     signals: Signals,
-    /// When handlers that still run are abandoned.
+    /// When handlers that still run are ended.
     deadline: Instant,
 }
 
@@ -141,9 +142,10 @@ impl Stop {
         for command in self.started.agent.handlers.running() {
             tracing::warn!(
                 target: "agent",
-                "Stopping although script '{command}' is still running (see handler_stop_timeout)"
+                "Ending script '{command}', which is still running (see handler_stop_timeout)"
             );
         }
+        process::end_all().await;
         if let Some(store) = &self.started.agent.store {
             // The store logs a failure.
             let _ = timeout(STORE_LIMIT, store.flush()).await;

@@ -1,21 +1,23 @@
 //! Runs the command of a handler.
 
-use std::os::fd::OwnedFd;
-use std::os::unix::process::ExitStatusExt;
-use std::process::{ExitStatus, Stdio};
+use std::future::pending;
+use std::io;
+use std::pin::pin;
+use std::process::Stdio;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process_group};
 use serf_tokio::{AnswerError, Handle, RespondError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
-use tokio::time::Instant;
+use tokio::time::timeout;
 
 use super::invocation;
 pub(super) use super::invocation::Local;
 use super::output::Tail;
 use crate::handler::event::AgentEvent;
-use crate::system::{secrets, tasks};
+use crate::security::tokens::RunToken;
+use crate::system::process::{Ended, GRACE, Limits, Process};
+use crate::system::{secrets, shell, tasks};
 
 /// How long a handler may take before the log warns.
 const SLOW: Duration = Duration::from_secs(1);
@@ -23,9 +25,6 @@ const SLOW: Duration = Duration::from_secs(1);
 /// How long output is waited for after a handler has ended, in case something that it left behind
 /// still holds its end of the pipe.
 const AFTERWARDS: Duration = Duration::from_millis(500);
-
-/// How long a handler has between SIGTERM and SIGKILL.
-const GRACE: Duration = Duration::from_secs(5);
 
 /// How a run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,9 +46,9 @@ pub(super) async fn invoke(
 ) -> Outcome {
     let mut output = Tail::default();
     let ended = {
-        let running = execute(command, limit, local, event, &mut output);
+        let running = execute(command, limit, pending(), local, event, &mut output);
         tokio::pin!(running);
-        match tokio::time::timeout(SLOW, &mut running).await {
+        match timeout(SLOW, &mut running).await {
             Ok(ended) => ended,
             Err(_) => {
                 tracing::warn!(
@@ -69,8 +68,8 @@ pub(super) async fn invoke(
     let kind = event.kind();
     let text = output.text();
     let failure = match ended {
-        Ok(status) if status.success() => None,
-        Ok(status) => Some(describe(status)),
+        Ok(ended) if ended.is_success() => None,
+        Ok(ended) => Some(ended.to_string()),
         Err(error) => Some(error.to_string()),
     };
     match failure {
@@ -114,99 +113,76 @@ async fn answer(node: &Handle, event: &AgentEvent, output: &[u8]) -> bool {
     )
 }
 
-pub(super) fn describe(status: ExitStatus) -> String {
-    match (status.code(), status.signal()) {
-        (Some(code), _) => format!("exit status {code}"),
-        (None, Some(signal)) => format!("killed by signal {signal}"),
-        (None, None) => status.to_string(),
-    }
-}
-
+/// Runs a command until it exits, exceeds `limit`, or `stop` completes. In the last two cases, it returns once all
+/// that the command has started is gone. Its RPC token is valid for that long.
 pub(super) async fn execute(
     command: &str,
     limit: Option<Duration>,
+    stop: impl Future<Output = ()>,
     local: &Local,
     event: &AgentEvent,
     output: &mut Tail,
-) -> std::io::Result<ExitStatus> {
-    // Both outputs share one pipe, which keeps their lines in order.
-    let (write, mut read) = pipe::pipe()?;
-    let write: OwnedFd = write.into_blocking_fd()?;
-    let mut shell = crate::system::shell::command(command)?;
-    shell
-        .envs(invocation::variables(local, event))
-        .stdin(Stdio::piped())
-        .stdout(write.try_clone()?)
-        .stderr(write);
-    if limit.is_some() {
-        // A process group lets a timeout kill its children too.
-        shell.process_group(0);
-    }
-    let mut child = shell.spawn()?;
-    // The command holds copies of the pipe's end.
-    drop(shell);
-    let ending = end_after(limit, child.id(), command);
-    tokio::pin!(ending);
-    let stdin = child.stdin.take();
+) -> io::Result<Ended> {
+    let token = local.needs_token.then(RunToken::new).transpose()?;
+    let variables = invocation::variables(local, token.as_ref().map(RunToken::as_str), event);
+    let mut command = shell::command(command)?;
+    command.envs(variables).stdin(Stdio::piped());
+    let pipe = shell::merge_outputs(&mut command)?;
+    let limits = Limits {
+        time: limit,
+        grace: GRACE,
+    };
+    let mut stop = pin!(stop);
+    let mut process = tokio::select! {
+        biased;
+        () = &mut stop => return Ok(Ended::Stopped),
+        started = Process::start(command, limits) => started?,
+    };
+    let mut stdin = process.stdin.take().expect("stdin is piped");
     let input = invocation::input(event);
     // A handler need not read its input, and one that does may print before it reads on.
-    let feeding = tasks::spawn(async move {
-        if let Some(mut stdin) = stdin {
-            let _ = stdin.write_all(&input).await;
-        }
-    });
-    let mut buffer = [0; 4096];
-    let mut ended = None;
-    let mut deadline = None;
-    loop {
-        let timeout = async {
-            match deadline {
-                Some(deadline) => tokio::time::sleep_until(deadline).await,
-                None => std::future::pending().await,
-            }
-        };
+    let feeding = tasks::spawn(async move { stdin.write_all(&input).await });
+    let ending = async {
         tokio::select! {
-            count = read.read(&mut buffer) => match count {
-                Ok(count) if count > 0 => output.push(&buffer[..count]),
-                _ => break,
-            },
-            status = child.wait(), if ended.is_none() => {
-                ended = Some(status?);
-                deadline = Some(Instant::now() + AFTERWARDS);
-            }
-            () = &mut ending => {}
-            () = timeout => {
-                // A background process must be able to print without blocking or getting an error.
-                tasks::spawn(async move { tokio::io::copy(&mut read, &mut tokio::io::sink()).await });
-                break;
-            }
+            biased;
+            ended = process.wait() => return ended,
+            () = stop => {}
         }
-    }
-    let status = match ended {
-        Some(status) => status,
-        None => tokio::select! {
-            status = child.wait() => status?,
-            () = ending => child.wait().await?,
-        },
+        process.stop();
+        process.wait().await
     };
+    let revoking = async {
+        let ended = ending.await;
+        drop(token);
+        ended
+    };
+    let ended = read_during(revoking, pipe, output).await;
     feeding.abort();
-    Ok(status)
+    ended
 }
 
-/// Ends a process and all that it started, if it takes too long; never returns before that.
-async fn end_after(limit: Option<Duration>, process: Option<u32>, command: &str) {
-    let group = process.and_then(|id| Pid::from_raw(id.cast_signed()));
-    let (Some(limit), Some(group)) = (limit, group) else {
-        return std::future::pending().await;
+/// Collects the output of a run until `ending` completes, and for a moment afterwards.
+async fn read_during<T>(
+    ending: impl Future<Output = T>,
+    mut pipe: pipe::Receiver,
+    output: &mut Tail,
+) -> T {
+    let mut ending = pin!(ending);
+    let ended = tokio::select! {
+        ended = &mut ending => ended,
+        () = read(&mut pipe, output) => return ending.await,
     };
-    tokio::time::sleep(limit).await;
-    tracing::warn!(target: "agent", "Killing script '{command}' after {limit:?}");
-    for signal in [Signal::TERM, Signal::KILL] {
-        // It may have exited already.
-        let _ = kill_process_group(group, signal);
-        tokio::time::sleep(GRACE).await;
+    if timeout(AFTERWARDS, read(&mut pipe, output)).await.is_err() {
+        shell::discard(pipe);
     }
-    std::future::pending().await
+    ended
+}
+
+async fn read(pipe: &mut pipe::Receiver, output: &mut Tail) {
+    let mut buffer = [0; 4096];
+    while let Ok(count @ 1..) = pipe.read(&mut buffer).await {
+        output.push(&buffer[..count]);
+    }
 }
 
 #[cfg(test)]
@@ -214,19 +190,15 @@ mod tests {
     use super::*;
     use crate::handler::fixture::user_event;
 
-    async fn run(command: &str, payload: &str) -> (ExitStatus, String) {
+    async fn run(command: &str, payload: &str) -> (Ended, String) {
         run_for(None, command, payload).await
     }
 
-    async fn run_for(
-        limit: Option<Duration>,
-        command: &str,
-        payload: &str,
-    ) -> (ExitStatus, String) {
+    async fn run_for(limit: Option<Duration>, command: &str, payload: &str) -> (Ended, String) {
         let mut output = Tail::default();
         let local = Local::default();
         let event = user_event("deploy", payload);
-        let status = execute(command, limit, &local, &event, &mut output).await;
+        let status = execute(command, limit, pending(), &local, &event, &mut output).await;
         (status.unwrap(), output.text())
     }
 
@@ -234,31 +206,31 @@ mod tests {
     async fn a_handler_gets_its_input_and_its_variables_and_both_outputs_are_kept_in_order() {
         let (status, output) = run("cat; echo $SERF_USER_EVENT >&2; echo out; exit 3", "v1").await;
         assert_eq!(output, "v1\ndeploy\nout\n");
-        assert_eq!(describe(status), "exit status 3");
+        assert_eq!(status.to_string(), "exit status 3");
     }
 
     #[tokio::test]
     async fn a_handler_need_not_read_and_may_end_by_a_signal() {
         let (status, output) = run("kill -9 $$", &"x".repeat(1 << 20)).await;
         assert_eq!(output, "");
-        assert_eq!(describe(status), "killed by signal 9");
+        assert_eq!(status.to_string(), "killed by signal 9");
     }
 
     #[tokio::test]
     async fn a_handler_may_print_more_than_a_pipe_holds_before_it_reads() {
         let payload = "y".repeat(1 << 20);
         let (status, output) = run("head -c 1000000 /dev/zero; cat; echo end", &payload).await;
-        assert!(status.success());
+        assert!(status.is_success());
         assert!(output.ends_with("yy\nend\n"));
     }
 
     #[tokio::test]
     async fn background_children_of_a_handler_are_not_awaited() {
         let (status, output) = run("sleep 600 & echo $!", "").await;
-        assert!(status.success());
+        assert!(status.is_success());
         let sleeping = output.trim();
         let (killed, _) = run(&format!("kill {sleeping}"), "").await;
-        assert!(killed.success(), "it should have run on: {sleeping}");
+        assert!(killed.is_success(), "it should have run on: {sleeping}");
     }
 
     #[cfg(target_os = "linux")]
@@ -266,11 +238,11 @@ mod tests {
     async fn a_handler_that_takes_too_long_is_ended_with_all_that_it_started() {
         let limit = Some(Duration::from_millis(100));
         let (status, output) = run_for(limit, "sleep 600 & echo $!; wait", "").await;
-        assert_eq!(describe(status), "killed by signal 15");
+        assert_eq!(status.to_string(), "timed out after 100ms");
         let sleeping = output.trim();
         // A zombie process still exists, but does not run.
         let state = format!("! grep -q '^State:.*sleeping' /proc/{sleeping}/status");
         let (gone, _) = run(&state, "").await;
-        assert!(gone.success(), "{sleeping} still runs");
+        assert!(gone.is_success(), "{sleeping} still runs");
     }
 }

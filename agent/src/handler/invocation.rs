@@ -14,19 +14,23 @@ pub(super) struct Local {
     pub(super) rollout: Option<String>,
     /// Where `serf` reaches the agent, if that is known.
     pub(super) rpc_addr: Option<String>,
-    /// A token for that address, if the agent needs one.
-    pub(super) rpc_auth: Option<&'static str>,
+    /// Whether that address needs a token.
+    pub(super) needs_token: bool,
 }
 
 /// Returns the variables that a handler gets besides the agent's own. A variable cannot contain NUL, so
 /// any in a name or tag is replaced.
-pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, String)> {
+pub(super) fn variables(
+    local: &Local,
+    token: Option<&str>,
+    event: &AgentEvent,
+) -> Vec<(String, String)> {
     let Local {
         name,
         tags,
         rollout,
         rpc_addr,
-        rpc_auth,
+        needs_token: _,
     } = local;
     let role = tags.get("role").map_or("", String::as_str);
     // The tags come first, so that another variable of the same name overrides them.
@@ -38,7 +42,7 @@ pub(super) fn variables(local: &Local, event: &AgentEvent) -> Vec<(String, Strin
     if let Some(addr) = rpc_addr {
         set("SERF_RPC_ADDR", addr);
         // As `SERF_RPC_AUTH`, the token would also go to other agents, which refuse it.
-        if let Some(token) = rpc_auth {
+        if let Some(token) = token {
             set("SERF_SELF_RPC_ADDR", addr);
             set("SERF_SELF_RPC_AUTH", token);
         }
@@ -140,7 +144,7 @@ mod tests {
             ..Local::default()
         };
         let told = |event| {
-            let mut told = variables(&local, &event);
+            let mut told = variables(&local, None, &event);
             told.sort();
             let show = |(key, value): &(String, String)| format!("{key}={value}");
             told.iter().map(show).collect::<Vec<_>>()
@@ -178,9 +182,9 @@ mod tests {
             rollout: None,
             tags: [("x".to_owned(), "1\0".to_owned())].into(),
             rpc_addr: Some("127.0.0.1:7373".to_owned()),
-            rpc_auth: None,
+            needs_token: false,
         };
-        let told = variables(&local, &user_event("a\0b", ""));
+        let told = variables(&local, None, &user_event("a\0b", ""));
         for (key, value) in [
             ("SERF_USER_EVENT", "a\u{fffd}b"),
             ("SERF_TAG_X", "1\u{fffd}"),

@@ -126,9 +126,9 @@ impl Handlers {
         self.lock().local.rpc_addr = Some(addr);
     }
 
-    /// Sets the token with which handlers call the agent.
-    pub(crate) fn set_rpc_auth(&self, token: Option<&'static str>) {
-        self.lock().local.rpc_auth = token;
+    /// Sets whether each run gets a token with which it calls the agent.
+    pub(crate) fn set_needs_token(&self, needs_token: bool) {
+        self.lock().local.needs_token = needs_token;
     }
 
     /// Returns each filter with its last command, without secrets.

@@ -1,9 +1,12 @@
 //! The tokens of RPC and HTTP clients, and what each allows.
 
-use std::fmt;
-use std::sync::OnceLock;
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+use std::{fmt, io};
 
-use crate::system::secrets;
+use tokio::sync::watch;
+
+use crate::system::secrets::RUN_TOKEN_PREFIX;
 
 /// What a client may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,16 +24,52 @@ pub(crate) struct Tokens {
     pub(crate) http_read: String,
 }
 
-/// The RPC token of this process's handlers. It is in no file and on no command line, and outlasts a reload.
-static HANDLER_TOKEN: OnceLock<Option<String>> = OnceLock::new();
+/// The tokens of the handlers that are running.
+static RUN_TOKENS: LazyLock<watch::Sender<BTreeSet<String>>> =
+    LazyLock::new(watch::Sender::default);
+
+/// The RPC token of one run of a handler, which is valid until it is dropped. It is in no file and on no
+/// command line, and a reload does not affect it.
+pub(crate) struct RunToken(String);
+
+impl RunToken {
+    pub(crate) fn new() -> io::Result<Self> {
+        let mut random = [0; 16];
+        getrandom::fill(&mut random)
+            .map_err(|error| io::Error::other(format!("cannot make its RPC token: {error}")))?;
+        let token = format!("{RUN_TOKEN_PREFIX}{:032x}", u128::from_ne_bytes(random));
+        RUN_TOKENS.send_if_modified(|tokens| tokens.insert(token.clone()));
+        Ok(Self(token))
+    }
+
+    pub(crate) fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Completes once `shown` is the token of a run that has ended, and never for another kind of token.
+    pub(crate) async fn expired(shown: &str) {
+        if !shown.starts_with(RUN_TOKEN_PREFIX) {
+            return std::future::pending().await;
+        }
+        let mut tokens = RUN_TOKENS.subscribe();
+        // The sender is never dropped.
+        let _ = tokens.wait_for(|tokens| !tokens.contains(shown)).await;
+    }
+}
+
+impl Drop for RunToken {
+    fn drop(&mut self) {
+        RUN_TOKENS.send_if_modified(|tokens| tokens.remove(&self.0));
+    }
+}
 
 impl Tokens {
     /// Returns what an RPC client may do that has shown this token. If none is configured, only the empty
     /// token is right.
     pub(crate) fn rpc_rights(&self, shown: &str) -> Option<Rights> {
         let shown = shown.as_bytes();
-        let of_handlers = HANDLER_TOKEN.get().and_then(Option::as_deref);
-        if same(shown, self.rpc.as_bytes()) || is(shown, of_handlers.unwrap_or_default()) {
+        let is_of_run = RUN_TOKENS.borrow().iter().any(|token| is(shown, token));
+        if same(shown, self.rpc.as_bytes()) || is_of_run {
             return Some(Rights::All);
         }
         is(shown, &self.rpc_read).then_some(Rights::Read)
@@ -43,31 +82,12 @@ impl Tokens {
         }
         is(shown, &self.http_read).then_some(Rights::Read)
     }
-
-    /// Returns the RPC token of handlers, if they need one.
-    pub(crate) fn for_handlers(&self) -> Option<&'static str> {
-        if self.rpc.is_empty() {
-            return None;
-        }
-        HANDLER_TOKEN.get_or_init(generate).as_deref()
-    }
 }
 
 impl fmt::Debug for Tokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tokens").finish_non_exhaustive()
     }
-}
-
-fn generate() -> Option<String> {
-    let mut random = [0; 16];
-    if let Err(error) = getrandom::fill(&mut random) {
-        tracing::error!(target: "agent", "Handlers get no RPC token: cannot read random data: {error}");
-        return None;
-    }
-    let token = format!("handler-{:032x}", u128::from_ne_bytes(random));
-    secrets::hide([token.clone().into()]);
-    Some(token)
 }
 
 /// Returns whether a token is set, and is the one that was shown.

@@ -1,6 +1,6 @@
 //! The agent's use of the operating system: processes, threads, connections and the disk.
 //!
-//! - `shell`: child processes with a timeout
+//! - `process`: starting and ending all child processes; `shell`: command lines and their output
 //! - `worker`, `sync`: the threads of the node and the servers, and locks
 //! - `tasks`: starting tasks
 //! - `connection_limit`: a bound on open connections
@@ -8,6 +8,7 @@
 //! - `store`: the file that outlasts a restart
 
 pub(crate) mod connection_limit;
+pub(crate) mod process;
 pub(crate) mod secrets;
 pub(crate) mod shell;
 pub(crate) mod store;

@@ -16,6 +16,11 @@ const DISTINCTIVE_BYTES: usize = 8;
 /// A shorter secret that has only letters may be an ordinary word.
 const WORD_BYTES: usize = 16;
 
+/// Begins the token of a handler's run. There is one for each run, so they are recognised by their form: this, and
+/// [`RUN_TOKEN_DIGITS`] hexadecimal digits.
+pub(crate) const RUN_TOKEN_PREFIX: &str = "serf-run-token-";
+const RUN_TOKEN_DIGITS: usize = 32;
+
 static SECRETS: RwLock<Secrets> = RwLock::new(Secrets::new());
 
 /// Hides these texts from now on. One that has been replaced stays hidden, as other agents may still use it.
@@ -84,7 +89,7 @@ impl Secrets {
     }
 
     fn redact<'a>(&self, text: &'a str) -> Cow<'a, str> {
-        let mut text = Cow::Borrowed(text);
+        let mut text = hide_run_tokens(text);
         for secret in self.iter() {
             if text.contains(secret) {
                 text = Cow::Owned(replace(&text, secret));
@@ -95,18 +100,42 @@ impl Secrets {
 
     fn redact_data<'a>(&self, data: &'a [u8]) -> Cow<'a, [u8]> {
         let mut data = Cow::Borrowed(data);
+        change_text(&mut data, RUN_TOKEN_PREFIX, |text| {
+            hide_run_tokens(text).into_owned()
+        });
         for secret in self.iter().filter(|secret| is_distinctive(secret)) {
-            if data.utf8_chunks().any(|it| it.valid().contains(secret)) {
-                let mut hidden = Vec::with_capacity(data.len());
-                for chunk in data.utf8_chunks() {
-                    hidden.extend(chunk.valid().replace(secret, HIDDEN).as_bytes());
-                    hidden.extend(chunk.invalid());
-                }
-                data = Cow::Owned(hidden);
-            }
+            change_text(&mut data, secret, |text| text.replace(secret, HIDDEN));
         }
         data
     }
+}
+
+/// Changes the parts of `data` that are text, if one contains `needle`.
+fn change_text(data: &mut Cow<'_, [u8]>, needle: &str, change: impl Fn(&str) -> String) {
+    if data.utf8_chunks().any(|it| it.valid().contains(needle)) {
+        let mut changed = Vec::with_capacity(data.len());
+        for chunk in data.utf8_chunks() {
+            changed.extend(change(chunk.valid()).as_bytes());
+            changed.extend(chunk.invalid());
+        }
+        *data = Cow::Owned(changed);
+    }
+}
+
+fn hide_run_tokens(text: &str) -> Cow<'_, str> {
+    let Some((before, rest)) = text.split_once(RUN_TOKEN_PREFIX) else {
+        return Cow::Borrowed(text);
+    };
+    let mut hidden = before.to_owned();
+    for part in rest.split(RUN_TOKEN_PREFIX) {
+        hidden.extend(match part.split_at_checked(RUN_TOKEN_DIGITS) {
+            Some((digits, after)) if digits.bytes().all(|it| it.is_ascii_hexdigit()) => {
+                [HIDDEN, after]
+            }
+            _ => [RUN_TOKEN_PREFIX, part],
+        });
+    }
+    Cow::Owned(hidden)
 }
 
 fn is_distinctive(secret: &str) -> bool {
@@ -150,6 +179,17 @@ mod tests {
         assert_eq!(
             secrets(&["", "age", "age-and-more"]).redact("agent A=age -page-and-more"),
             "agent A=(hidden) -p(hidden)"
+        );
+    }
+
+    #[test]
+    fn the_tokens_of_runs_are_hidden_by_their_form() {
+        let text = format!("a {RUN_TOKEN_PREFIX}{:032x}, {RUN_TOKEN_PREFIX}é", 7);
+        let expected = format!("a (hidden), {RUN_TOKEN_PREFIX}é");
+        assert_eq!(secrets(&[]).redact(&text), expected);
+        assert_eq!(
+            *secrets(&[]).redact_data(text.as_bytes()),
+            *expected.as_bytes()
         );
     }
 

@@ -3,15 +3,15 @@
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::net::unix::pipe;
-use tokio::process::{Child, Command};
+use tokio::process::Command;
 use tokio::time::timeout;
 
+use crate::system::process::{Ended, Limits, Process};
 use crate::system::tasks;
 
 const SHELL: &str = "/bin/sh";
@@ -56,17 +56,17 @@ fn program(args: &[impl AsRef<str>]) -> Command {
 /// # Errors
 /// Fails with a message for the operator: how the command ended, and what it printed.
 pub(crate) async fn run(line: &str, limit: Duration) -> Result<(), String> {
-    let started = command(line).and_then(spawn);
-    let (child, output) = started.map_err(|error| format!("cannot run '{line}': {error}"))?;
-    finish(child, output, limit).await
+    let started = async { spawn(command(line)?, limit).await }.await;
+    let (process, output) = started.map_err(|error| format!("cannot run '{line}': {error}"))?;
+    finish(process, output).await
 }
 
 /// Like [`run`], for a program and its arguments, which must not be empty.
 pub(crate) async fn run_program(args: &[String], limit: Duration) -> Result<(), String> {
-    match spawn(program(args)) {
-        Ok((child, output)) => finish(child, output, limit).await,
+    match spawn(program(args), limit).await {
+        Ok((process, output)) => finish(process, output).await,
         // Only a shell runs its built-in commands, and scripts without a `#!` line.
-        Err(_) if Path::new(SHELL).exists() => {
+        Err(error) if error.raw_os_error().is_some() && Path::new(SHELL).exists() => {
             let words: Vec<_> = args.iter().map(|arg| quote(arg)).collect();
             run(&words.join(" "), limit).await
         }
@@ -76,16 +76,18 @@ pub(crate) async fn run_program(args: &[String], limit: Duration) -> Result<(), 
 
 /// Like [`run`], but returns the standard output.
 pub(crate) async fn output(line: &str, limit: Duration) -> Result<String, String> {
-    let started = command(line).and_then(|mut command| {
+    let started = async {
+        let mut command = command(line)?;
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        spawn_group(command)
-    });
-    let mut child = started.map_err(|error| format!("cannot run it: {error}"))?;
-    let stderr = child.stderr.take().expect("stderr is piped");
-    let mut stdout = child.stdout.take().expect("stdout is piped");
+        start(command, limit).await
+    };
+    let started = started.await;
+    let mut process = started.map_err(|error| format!("cannot run it: {error}"))?;
+    let stderr = process.stderr.take().expect("stderr is piped");
+    let mut stdout = process.stdout.take().expect("stdout is piped");
     let mut printed = Vec::new();
     let reading = timeout(limit, read(&mut stdout, &mut printed, MAX_OUTPUT + 1));
-    let (finished, complete) = tokio::join!(finish(child, stderr, limit), reading);
+    let (finished, complete) = tokio::join!(finish(process, stderr), reading);
     finished?;
     complete.map_err(|_| format!("its output did not end within {limit:?}"))?;
     if printed.len() > MAX_OUTPUT {
@@ -94,42 +96,46 @@ pub(crate) async fn output(line: &str, limit: Duration) -> Result<String, String
     Ok(String::from_utf8_lossy(&printed).into_owned())
 }
 
-/// Starts a command with both outputs in one pipe, which keeps them in order.
-fn spawn(mut command: Command) -> io::Result<(Child, pipe::Receiver)> {
+/// Sends both outputs of a command to one pipe, which keeps their lines in order.
+pub(crate) fn merge_outputs(command: &mut Command) -> io::Result<pipe::Receiver> {
     let (sender, receiver) = pipe::pipe()?;
     let sender: OwnedFd = sender.into_blocking_fd()?;
     command.stdout(sender.try_clone()?).stderr(sender);
-    Ok((spawn_group(command)?, receiver))
+    Ok(receiver)
 }
 
-/// Starts a command in a process group of its own, so that all of it can be killed.
-fn spawn_group(mut command: Command) -> io::Result<Child> {
-    command.stdin(Stdio::null()).process_group(0);
-    command.kill_on_drop(true).spawn()
+/// Keeps reading an output, so that a process that stays in the background neither blocks nor fails when it prints.
+pub(crate) fn discard(mut output: impl AsyncRead + Unpin + Send + 'static) {
+    tasks::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
+}
+
+async fn spawn(mut command: Command, limit: Duration) -> io::Result<(Process, pipe::Receiver)> {
+    let output = merge_outputs(&mut command)?;
+    Ok((start(command, limit).await?, output))
+}
+
+/// These commands get no grace period, which would delay the result of a check.
+async fn start(mut command: Command, limit: Duration) -> io::Result<Process> {
+    command.stdin(Stdio::null());
+    let limits = Limits {
+        time: Some(limit),
+        grace: Duration::ZERO,
+    };
+    Process::start(command, limits).await
 }
 
 async fn finish(
-    mut child: Child,
+    mut process: Process,
     mut output: impl AsyncRead + Unpin + Send + 'static,
-    limit: Duration,
 ) -> Result<(), String> {
-    let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
     let mut message = Vec::new();
-    let ended = timeout(limit, async {
-        tokio::select! {
-            status = child.wait() => status,
-            () = read(&mut output, &mut message, MAX_MESSAGE) => child.wait().await,
-        }
-    });
-    let ended = ended.await.ok();
-    if let (None, Some(group)) = (&ended, group) {
-        // It may have ended meanwhile.
-        let _ = kill_process_group(group, Signal::KILL);
-    }
+    let ended = tokio::select! {
+        ended = process.wait() => ended,
+        () = read(&mut output, &mut message, MAX_MESSAGE) => process.wait().await,
+    };
     let _ = timeout(DRAIN_TIMEOUT, read(&mut output, &mut message, MAX_MESSAGE)).await;
-    // A process that stays in the background must neither block nor fail when it prints.
-    tasks::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
-    describe(ended, limit, &message)
+    discard(output);
+    describe(ended, &message)
 }
 
 /// Quotes any text as one word for the shell.
@@ -149,16 +155,12 @@ async fn read(output: &mut (impl AsyncRead + Unpin), kept: &mut Vec<u8>, limit: 
     }
 }
 
-fn describe(
-    status: Option<io::Result<ExitStatus>>,
-    limit: Duration,
-    message: &[u8],
-) -> Result<(), String> {
-    let how = match status {
-        Some(Ok(status)) if status.success() => return Ok(()),
-        Some(Ok(status)) => status.to_string(),
-        Some(Err(error)) => error.to_string(),
-        None => format!("timed out after {limit:?}"),
+fn describe(ended: io::Result<Ended>, message: &[u8]) -> Result<(), String> {
+    let how = match ended {
+        Ok(ended) if ended.is_success() => return Ok(()),
+        Ok(Ended::Exited(status)) => status.to_string(),
+        Ok(ended) => ended.to_string(),
+        Err(error) => error.to_string(),
     };
     match String::from_utf8_lossy(message).trim() {
         "" => Err(how),

@@ -12,6 +12,7 @@ mod command_line;
 mod conditions;
 mod containers;
 mod drains;
+mod endings;
 mod event_bursts;
 mod eviction;
 mod files;

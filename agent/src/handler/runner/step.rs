@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::OwnedMutexGuard;
-use tokio::time::Instant;
 
 use super::Handlers;
 use crate::handler::EventFilter;
@@ -109,15 +108,12 @@ async fn run(
     event: &AgentEvent,
     output: &mut Tail,
 ) -> StepRun {
-    let began = Instant::now();
-    let ended = command::execute(command, limit, local, event, output).await;
-    let exceeded = limit.filter(|limit| began.elapsed() >= *limit);
-    let exit_status = ended.as_ref().ok().and_then(|status| status.code());
-    let failure = match (ended, exceeded) {
-        (Err(error), _) => Some(format!("the handler cannot start: {}", error.kind())),
-        // A script may answer the signal with an exit status of zero.
-        (Ok(_), Some(limit)) => Some(format!("timed out after {limit:?}")),
-        (Ok(status), None) => (!status.success()).then(|| command::describe(status)),
+    let stop = std::future::pending();
+    let ended = command::execute(command, limit, stop, local, event, output).await;
+    let exit_status = ended.as_ref().ok().and_then(|ended| ended.code());
+    let failure = match ended {
+        Ok(ended) => (!ended.is_success()).then(|| ended.to_string()),
+        Err(error) => Some(format!("the handler cannot start: {error}")),
     };
     StepRun {
         exit_status,

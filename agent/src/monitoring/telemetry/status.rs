@@ -75,6 +75,7 @@ const WARNINGS: &[&str] = &[
     "slow-members",
     "snapshot",
     "store",
+    "stuck-process",
     "template",
     "unreachable-backends",
     "unstable-members",

@@ -34,6 +34,7 @@ use crate::rpc::codec::{Decode, Encode, Malformed};
 use crate::rpc::frame::{FrameReader, Limits};
 use crate::rpc::protocol::{self as msg, command, error};
 use crate::rpc::stream::{Source, Stream};
+use crate::security::tokens::RunToken;
 
 /// How long a client may take to authenticate, and to finish a message that it has begun.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -61,6 +62,8 @@ pub(super) enum Closed {
     Crowded,
     #[error("a reload has changed the tokens, and the client's is no longer valid")]
     Revoked,
+    #[error("its token was that of a handler's run, which has ended")]
+    RunEnded,
 }
 
 /// A client's connection.
@@ -165,6 +168,10 @@ impl Connection {
         let peer = &self.peer;
         match self.is_stranger() {
             true => self.server.strangers.report(peer, reason),
+            // A client that exits with its handler may not have been seen to disconnect yet.
+            false if matches!(reason, Closed::RunEnded) => {
+                tracing::info!(target: "agent.ipc", "Closed client {peer}: {reason}");
+            }
             false => tracing::error!(target: "agent.ipc", "Closed client {peer}: {reason}"),
         }
     }
@@ -207,6 +214,7 @@ impl Connection {
             tokio::select! {
                 // Requests that have arrived are answered first, unless their token has been revoked.
                 biased;
+                () = RunToken::expired(&self.token) => return Err(Closed::RunEnded),
                 Ok(()) = self.secrets.changed() => self.review_token()?,
                 value = read(&mut self.frames, &mut self.deadline) => return value,
                 Some(ended) = self.tasks.join_next() => check(ended)?,

@@ -3,14 +3,16 @@
 use std::io;
 use std::net::SocketAddr;
 use std::process::Stdio;
+use std::time::Duration;
 
 use hyper::Method;
-use tokio::io::{AsyncWriteExt as _, join, sink};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, join, sink};
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::{BODY_TIMEOUT, Head, HttpProbe, Url, exchange};
 use crate::discovery::service::failure::{self, Failure};
+use crate::system::process::{Limits, Process};
 use crate::system::tasks;
 
 const FLAGS: &str = "silent\nshow-error\ninclude\nno-buffer\nhttp1.1\ngloboff\npath-as-is\n";
@@ -22,31 +24,40 @@ pub(super) async fn send(
     error: io::Error,
 ) -> Result<Head, Failure> {
     // The options hold credentials, and a command line is visible to all users.
-    let curl = Command::new("curl")
+    let mut command = Command::new("curl");
+    command
         .args(["--disable", "--config", "-"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn();
-    let Ok(mut curl) = curl else {
+        .stderr(Stdio::piped());
+    // The probe's timeout drops this future, which ends the process.
+    let limits = Limits {
+        time: None,
+        grace: Duration::ZERO,
+    };
+    let Ok(mut curl) = Process::start(command, limits).await else {
         return Err(error.into());
     };
     let mut stdin = curl.stdin.take().expect("it is piped");
     let stdout = curl.stdout.take().expect("it is piped");
+    let mut stderr = curl.stderr.take().expect("it is piped");
     stdin.write_all(options(probe, peer).as_bytes()).await?;
     drop(stdin);
     let head = exchange(join(stdout, sink()), String::new()).await;
-    let ended = timeout(BODY_TIMEOUT, curl.wait_with_output());
+    let ended = timeout(BODY_TIMEOUT, async move {
+        let mut message = Vec::new();
+        stderr.read_to_end(&mut message).await?;
+        Ok::<_, io::Error>((curl.wait().await?, message))
+    });
     if head.is_ok() {
         tasks::spawn(ended);
         return head;
     }
-    let output = ended.await.map_err(io::Error::from)??;
-    let message = String::from_utf8_lossy(&output.stderr);
+    let (ended, message) = ended.await.map_err(io::Error::from)??;
+    let message = String::from_utf8_lossy(&message);
     let message = message.lines().next().unwrap_or_default();
     // The exit codes are in curl(1).
-    Err(match output.status.code() {
+    Err(match ended.code() {
         Some(60) if message.contains("subject name") => failure::WRONG_NAME,
         Some(60) if message.contains("expired") || message.contains("not yet") => failure::EXPIRED,
         Some(60) if message.contains("weak") || message.contains("purpose") => failure::WEAK,
