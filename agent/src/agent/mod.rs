@@ -40,6 +40,8 @@ use crate::security::signing::Verifier;
 use crate::system::process;
 use crate::system::sync::lock;
 use health::key_age::{self, KeyAge};
+use health::own_ban::OwnBan;
+use health::set_aside::{self, SetAside};
 use health::{Health, Signs, address, minority, readiness};
 use operations::{diagnosis, rollout, rotation};
 use publish::announcer::Announcer;
@@ -79,7 +81,10 @@ pub(crate) struct Agent {
     pub(crate) store: Option<Store>,
     /// The addresses of the seeds, including those that `srv=` and `exec=` last returned.
     pub(crate) seeds: Mutex<Vec<String>>,
+    /// The copies of other clusters' files that were beside the store at the start.
+    pub(crate) set_aside: Vec<SetAside>,
     signs: Signs,
+    own_ban: Mutex<OwnBan>,
     lost: Mutex<minority::LostMembers>,
     pub(crate) reporter: Arc<Reporter>,
     culprits: Mutex<Culprits>,
@@ -141,7 +146,9 @@ impl Agent {
             lost: Mutex::new(minority::LostMembers::new(
                 settings.protocol.reconnect_timeout,
             )),
+            set_aside: Vec::new(),
             signs: Signs::default(),
+            own_ban: Mutex::default(),
             key_age: KeyAge::new(settings),
             started: SystemTime::now(),
             readiness: readiness::Readiness::default(),
@@ -215,6 +222,7 @@ impl Agent {
         self.stories.note(self.handle.name(), event);
         self.losses.note(event, &self.stories);
         self.signs.note(event);
+        lock(&self.own_ban).note(event, self.handle.name(), Instant::now());
         self.reporter.note(event);
         self.rotation.note(event);
         self.deletions.note(event);
@@ -275,6 +283,7 @@ impl Agent {
             .warning(snapshot.map(|trouble| format!("snapshot: {trouble}")))
             .warning(key_age::warning(self.key_age.used(stats)))
             .warning(process::health_warning())
+            .warning(set_aside::warning(&self.set_aside))
             .warning(self.rotation.warning())
             .warning(self.rollout_warning())
             .warning(self.verifier.health_warning())

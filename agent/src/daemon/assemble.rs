@@ -61,7 +61,8 @@ pub(super) async fn assemble(
     let handlers = Handlers::new(scripts, loaded.timeouts, name, announced.tags());
     let announcer = Announcer::new(handle.clone(), services, loaded.own_tags(), settings);
     let catalogue = catalogue::start(handle.clone(), settings, discovery, store.clone());
-    let agent = Agent::new(handle, log, handlers, settings, announcer, catalogue, store);
+    let mut agent = Agent::new(handle, log, handlers, settings, announcer, catalogue, store);
+    agent.set_aside = agent.store.iter().flat_map(owner::set_aside).collect();
     agent.set_secrets(&loaded.secrets);
     configure_state(&agent.handle, &BTreeMap::new(), &loaded.state)
         .await

@@ -11,6 +11,7 @@ use super::stop::{OUTPUT_LIMIT, Stop};
 use super::{network, preflight, supervisor};
 use crate::agent::Agent;
 use crate::agent::join::Joiner;
+use crate::agent::reports::audit;
 use crate::config::Join;
 use crate::diagnostics::demo::Demo;
 use crate::monitoring::printer::{self, STDERR};
@@ -91,6 +92,7 @@ async fn serve(
             Caught::Interrupt => !started.loaded.settings.skip_leave_on_interrupt,
             Caught::Terminate => started.loaded.settings.leave_on_terminate,
             Caught::Hangup => {
+                audit::signal_asks_to("SIGHUP", "reload the configuration");
                 started.reload(source, None).await;
                 continue;
             }
@@ -101,6 +103,19 @@ async fn serve(
                 continue;
             }
         };
+        let signal = if caught == Caught::Interrupt {
+            "SIGINT"
+        } else {
+            "SIGTERM"
+        };
+        audit::signal_asks_to(
+            signal,
+            if leaves {
+                "leave the cluster"
+            } else {
+                "stop the agent"
+            },
+        );
         return Ok(match leaves {
             true => Ending::Leave,
             false => Ending::Exit(supervisor::asked(ExitCode::FAILURE)),

@@ -134,3 +134,37 @@ fn an_import_is_one_line() {
     assert_eq!(audited(&a), 1);
     assert!(audited(&b) < 20, "{:?}", b.process.lines());
 }
+
+#[test]
+fn signals_and_refused_writes_are_logged() {
+    let tokens = [
+        "http_auth=long-token",
+        "http_read_auth=read-token",
+        "rpc_auth=rpc-token",
+    ];
+    let tokens = tokens.map(|token| format!("-set={token}"));
+    let a = start("a", &tokens.each_ref().map(String::as_str));
+    for (path, headers) in [
+        ("/v1/event", &["Authorization: Bearer read-token"][..]),
+        ("/v1/state", &[]),
+        (
+            "/v1/query",
+            &[
+                "Authorization: Bearer long-token",
+                "Origin: http://other.example",
+            ],
+        ),
+    ] {
+        assert_eq!(ask(&a, "POST", path, headers).0, 403);
+        let line = a.process.wait_for(&format!("is refused {path:?}"));
+        assert!(line.contains("Audit: HTTP client 127."), "{line}");
+    }
+    a.run(Which::Ours, "force-leave", &["b"]);
+    a.process
+        .wait_for("is refused \"force-leave\": it has not shown a token");
+    a.process.signal("HUP");
+    a.process
+        .wait_for("Audit: the signal SIGHUP asks to reload");
+    a.process.signal("INT");
+    a.process.wait_for("Audit: the signal SIGINT asks to leave");
+}

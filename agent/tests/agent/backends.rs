@@ -53,6 +53,11 @@ fn a_balancer_dials_only_what_it_uses_and_never_lists_a_backend_that_it_cannot_r
         "web@near mail@near ".repeat(2)
     );
 
+    let explained = lb.run(Which::Ours, "reachability", &["-explain"]);
+    let text = crate::support::stdout(&explained);
+    assert!(text.contains("does not list them: far"), "{text}");
+    assert!(!explained.status.success());
+
     let _far = TcpListener::bind((far.ip, 8080)).unwrap();
     eventually("the backend is listed", || {
         let text = fs::read_to_string(&out).unwrap();

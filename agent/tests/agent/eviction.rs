@@ -209,3 +209,19 @@ fn an_agent_that_was_down_during_a_ban_lets_nothing_in() {
     wait_for_value(&a, "ours");
     assert!(!a.process.lines().join("\n").contains("from-stray"));
 }
+
+#[test]
+fn a_banned_agent_names_its_ban_until_that_is_lifted() {
+    let a = crate::containers::start("a", &[]);
+    serf(&a, "ban", &["x"]);
+    let x = crate::containers::start("x", &[&format!("-retry-join={}", a.ip)]);
+    for path in ["/healthz", "/readyz"] {
+        crate::storage::wait_for_page(&x, path, "banned: ");
+    }
+    let explained = stdout(&x.run(Which::Ours, "reachability", &["-explain"]));
+    assert!(explained.starts_with("This agent is banned"), "{explained}");
+    serf(&a, "ban", &["-lift", "x"]);
+    for path in ["/healthz", "/readyz"] {
+        crate::containers::wait_for_status(&x, path, 200);
+    }
+}

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use crate::storage::page;
 use crate::support::{Agent, Scratch, Which, eventually, fresh_ip, stdout};
 
 const STAGING: &str = "-encrypt=AAAAAAAAAAAAAAAAAAAAAA==";
@@ -134,4 +135,67 @@ fn a_rotation_and_a_later_new_name_are_the_same_cluster() {
     stop(agent);
     let agent = Agent::start(Which::Ours, "renamed", &[&snapshot, &keyring]);
     assert_eq!(say(&agent, "state -get db"), "staging");
+}
+
+#[test]
+fn tags_and_services_are_set_aside_and_named_and_adopted_with_the_store() {
+    let scratch = Scratch::new("image");
+    let files = [
+        ("snapshot_path", "s"),
+        ("tags_file", "t"),
+        ("services_file", "v"),
+    ];
+    let files = files.map(|(key, file)| format!("-set={key}={}", scratch.path(file)));
+    let boot = |more: &[&str]| {
+        let tags = r#"-set=tags={"env": "configured"}"#;
+        let files = files.each_ref().map(String::as_str);
+        crate::containers::start("web", &[&files[..], &[tags], more].concat())
+    };
+    let agent = boot(&["-label=staging"]);
+    say(&agent, "tags -set env=stored");
+    say(&agent, "service -add db -port 5432");
+    stop(agent);
+
+    let agent = boot(&["-label=typo"]);
+    let advice = advice(&agent);
+    let copy = advice.rsplit_once('=').unwrap().1;
+    let members = say(&agent, "members");
+    assert!(
+        members.contains("env=configured") && !members.contains("db"),
+        "{members}"
+    );
+    assert!(page(&agent, "/healthz").contains(&format!("{copy}* seem to be another cluster's")));
+    stop(agent);
+
+    let agent = boot(&["-label=staging"]);
+    assert!(page(&agent, "/healthz").contains(&format!("{copy}* seem to be this cluster's")));
+    stop(agent);
+
+    let agent = boot(&["-label=staging", &advice]);
+    let members = say(&agent, "members");
+    assert!(
+        members.contains("env=stored") && members.contains("svc:db"),
+        "{members}"
+    );
+    assert!(!page(&agent, "/healthz").contains(copy));
+    for entry in fs::read_dir(scratch.path("")).unwrap().flatten() {
+        if entry.file_name().to_string_lossy().contains(".foreign-") {
+            fs::remove_file(entry.path()).unwrap();
+        }
+    }
+    assert!(!page(&agent, "/healthz").contains("set-aside"));
+}
+
+#[test]
+fn a_node_that_gets_its_name_back_takes_back_its_local_keys() {
+    let scratch = Scratch::new("image");
+    let snapshot = format!("-snapshot={}", scratch.path("s"));
+    let agent = Agent::start(Which::Ours, "web", &[&snapshot]);
+    say(&agent, "state -local -set disk=large");
+    stop(agent);
+    for (name, has_key) in [("localhost", false), ("web", true)] {
+        let agent = Agent::start(Which::Ours, name, &[&snapshot]);
+        assert_eq!(say(&agent, "state").contains("large"), has_key, "{name}");
+        stop(agent);
+    }
 }

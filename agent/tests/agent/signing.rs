@@ -441,3 +441,16 @@ fn hashicorps_agent_carries_signed_events_and_queries() {
     );
     site.wait_for("handled", "alice:v1\nalice:now\n");
 }
+
+#[test]
+fn the_audit_trail_has_the_signer() {
+    let site = Site::new("audited");
+    let agent = site.agent(&json!({}));
+    send(
+        &agent,
+        "event",
+        &["-sign", &site.alice, "-cluster=test", "deploy", "v1"],
+    );
+    let line = "Audit: member web has sent the event \"deploy\", signed by \"alice\"";
+    agent.process.wait_for(line);
+}

@@ -7,6 +7,7 @@ use serf_core::{Event, NoAnswer};
 use super::accepted::AcceptedEvents;
 use crate::agent::Agent;
 use crate::agent::operations::{applied, rotation};
+use crate::agent::reports::audit;
 use crate::diagnostics::reachability;
 use crate::security::signing::{Kind, Message, Signed};
 
@@ -34,7 +35,7 @@ impl EventSender {
                 Ok(()) => admitted.push((name, payload, coalesce)),
                 Err(refusal) => {
                     self.0.telemetry.count("agent.signature.refused");
-                    tracing::warn!(target: "agent", "Refused event '{name}': {refusal}");
+                    tracing::warn!(target: "agent", "Audit: Refused event '{name}': {refusal}");
                 }
             }
             outcomes.push(outcome.map_err(|refusal| format!("the agent refused it: {refusal}")));
@@ -91,7 +92,7 @@ impl Agent {
         if let Event::User(event) = &event
             && self.bans.refuses(event).await
         {
-            tracing::warn!(target: "agent", "Refused event '{}': its sender is banned", event.name);
+            tracing::warn!(target: "agent", "Audit: Refused event '{}': its sender is banned", event.name);
             return None;
         }
         let signed = match self.verifier.verify(&mut event).await {
@@ -99,18 +100,19 @@ impl Agent {
             Err(refusal) => {
                 self.telemetry.count("agent.signature.refused");
                 if let Event::User(event) = &event {
-                    tracing::warn!(target: "agent", "Refused event '{}': {refusal}", event.name);
+                    tracing::warn!(target: "agent", "Audit: Refused event '{}': {refusal}", event.name);
                 } else if let Event::Query(query) = &event {
                     let name = &query.name;
                     let source = query.source;
-                    tracing::warn!(target: "agent", "Refused query '{name}' from {source}: {refusal}");
+                    tracing::warn!(target: "agent", "Audit: Refused query '{name}' from {source}: {refusal}");
                     // Fails only if the requester no longer waits.
                     let _ = self.handle.decline(query.key, NoAnswer::Unauthorized).await;
                 }
                 return None;
             }
         };
-        if signed.is_some() {
+        if let Some(signed) = &signed {
+            audit::signed(&event, &signed.signer);
             self.telemetry.count("agent.signature.accepted");
         }
         if let Event::User(event) = &event {

@@ -55,6 +55,15 @@ impl Condition {
 
 impl Agent {
     pub(crate) fn conditions(&self, stats: &Stats) -> Vec<Condition> {
+        let mut conditions = self.network_conditions(stats);
+        conditions.extend(self.backend_and_key_conditions(stats));
+        conditions
+    }
+
+    pub(in crate::agent) fn backend_and_key_conditions(
+        &self,
+        stats: &Stats,
+    ) -> impl Iterator<Item = Condition> + use<> {
         let snapshot = self.catalogue.current().unwrap_or_default();
         let unreachable = Condition::warning(
             "unreachable-backends",
@@ -70,14 +79,29 @@ impl Agent {
                 .map(Name::to_string)
                 .collect(),
         );
-        let mut conditions = self.network_conditions(stats);
-        conditions.extend(unreachable);
-        conditions.extend(behind);
-        conditions
+        [unreachable, behind].into_iter().flatten()
+    }
+
+    pub(in crate::agent) fn own_ban(&self, stats: &Stats) -> Option<Condition> {
+        let reaches_cluster = stats.alive > 1 && stats.reachability.side == Side::Majority;
+        let peer = lock(&self.own_ban).refused_by(reaches_cluster, Instant::now())?;
+        Some(Condition {
+            code: "banned",
+            text: format!(
+                "this agent is banned, so the member at {peer} refuses it; `serf ban -lift {}` on another member ends that",
+                text::line(self.handle.name())
+            ),
+            degrades: true,
+            members: Vec::new(),
+        })
     }
 
     /// Returns the conditions that `serf reachability -explain` explains.
     pub(crate) fn network_conditions(&self, stats: &Stats) -> Vec<Condition> {
+        // A ban looks like every kind of network fault.
+        if let Some(ban) = self.own_ban(stats) {
+            return vec![ban];
+        }
         let mut conditions = Vec::from_iter(self.minority(stats.alive));
         conditions.extend(self.culprit_conditions());
         conditions.extend(detoured(&self.without_passing_detours(stats)));

@@ -4,6 +4,8 @@
 //! - `conditions`: lasting problems between this agent and other members
 //! - `symptoms`: which members are lossy, slow or stalling
 //! - `minority`: whether this agent has lost half of its cluster
+//! - `own_ban`: whether its peers have banned it
+//! - `set_aside`: stored files that it has not used
 //! - `address`: whether the host still has the node's address
 //! - `key_age`: whether the gossip key must be replaced
 
@@ -11,7 +13,9 @@ pub(crate) mod address;
 pub(crate) mod conditions;
 pub(crate) mod key_age;
 pub(super) mod minority;
+pub(super) mod own_ban;
 pub(super) mod readiness;
+pub(crate) mod set_aside;
 pub(crate) mod symptoms;
 
 use std::collections::{BTreeSet, VecDeque};

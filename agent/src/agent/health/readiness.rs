@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 use serf_tokio::Stats;
 
-use super::{CANNOT_DECRYPT, LEAVING};
+use super::{CANNOT_DECRYPT, LEAVING, own_ban};
 use crate::agent::Agent;
 use crate::cluster::catalogue::Trust;
 use crate::system::sync::lock;
@@ -89,6 +89,9 @@ impl Agent {
             .current()
             .is_some_and(|it| it.trust != Trust::Alone);
         let mut reasons = Vec::new();
+        if self.own_ban(stats).is_some() {
+            reasons.push(own_ban::UNREADY);
+        }
         if !caught_up && !self.readiness.is_first_member() {
             reasons.push(STARTING);
         }

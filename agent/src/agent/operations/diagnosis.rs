@@ -91,10 +91,9 @@ impl Agent {
         }
         let conditions = self.conditions_that_no_report_shows(&stats);
         problems.extend(conditions.map(|condition| condition.sentence()));
-        // A host that has only the current key cannot talk to these members, which looks like a broken path.
-        let behind = self.conditions(&stats).into_iter();
-        let behind = behind.filter(|condition| condition.code == "missed-rotation");
-        problems.extend(behind.map(|condition| condition.sentence()));
+        // A host that has only the current key cannot talk to members without it, which looks like a broken path.
+        let conditions = self.backend_and_key_conditions(&stats);
+        problems.extend(conditions.map(|condition| condition.sentence()));
         // After a short outage of this agent's link, only its health score shows it. `/healthz` calls that `slow`.
         if lost.is_empty() && stats.health_score >= UNWELL {
             problems.push("This agent's recent probes were late or unanswered.".to_owned());
@@ -102,6 +101,7 @@ impl Agent {
         let unstable = self.unstable_members();
         let culprits = lock(&self.culprits).clone();
         Ok(LocalView {
+            ban: self.own_ban(&stats).map(|ban| ban.sentence()),
             lost,
             problems,
             causes,

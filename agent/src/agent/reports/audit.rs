@@ -65,6 +65,22 @@ impl Drains {
     }
 }
 
+/// Logs what a signal asks for. Its sender is not known.
+pub(crate) fn signal_asks_to(signal: &str, action: &str) {
+    tracing::info!(target: "agent", "Audit: the signal {signal} asks to {action}");
+}
+
+/// Logs who has signed an event or a query that this agent has accepted.
+pub(in crate::agent) fn signed(event: &Event, signer: &str) {
+    let (kind, name, from) = match event {
+        Event::User(event) => ("event", &event.name, &event.from),
+        Event::Query(query) => ("query", &query.name, &query.source_name),
+        _ => return,
+    };
+    let from = from.as_deref().unwrap_or("of unknown name");
+    tracing::info!(target: "agent", "Audit: member {from} has sent the {kind} {name:?}, signed by {signer:?}");
+}
+
 /// Logs the changes that arrive as key-value state, until the node stops.
 pub(crate) async fn watch(agent: Arc<Agent>) -> Result<(), Stopped> {
     tokio::try_join!(watch_records(&agent), watch_cluster_keys(&agent)).map(drop)

@@ -1,11 +1,14 @@
-//! `adopt_snapshot`: merges the keys and bans that were set aside into the store, once.
+//! `adopt_snapshot`: takes back what was set aside, once.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use serf_core::ClusterState;
 use serf_tokio::files::{Store, Transaction};
 
-use super::{STORE_SUFFIX, name_of, with_suffix};
+use super::{STORE_SUFFIX, announced, name_of, with_suffix};
+use crate::daemon::source::Loaded;
 use crate::system::store::CLUSTER_KEYS;
 use crate::text;
 
@@ -13,14 +16,17 @@ use crate::text;
 /// image, must not bring it into a third cluster.
 pub(super) const TABLE: &str = "adopted";
 
-const LOCAL_KEYS: &str = "local-keys";
+pub(super) const LOCAL_KEYS: &str = "local-keys";
 const BANS: &str = "bans";
 
-/// Adopts the copy at `path`, and logs the outcome. A failure does not keep the agent from starting, because
-/// the setting may be meant for other hosts.
-pub(super) fn adopt(store: &Store, path: &str, node_name: &str) {
-    let path = path.strip_suffix(STORE_SUFFIX).unwrap_or(path);
-    if store.load(TABLE).contains_key(path.as_bytes()) {
+/// Adopts the copy that the configuration names, if any, and logs the outcome. A failure does not keep the agent
+/// from starting, because the setting may be meant for other hosts.
+pub(super) fn adopt(store: &Store, loaded: &mut Loaded) {
+    let Some(path) = loaded.adopted().map(str::to_owned) else {
+        return;
+    };
+    let path = path.strip_suffix(STORE_SUFFIX).unwrap_or(&path);
+    if is_adopted(store, Path::new(path)) {
         tracing::info!(target: "agent", "{path} has been adopted before; adopt_snapshot can be removed");
         return;
     }
@@ -31,7 +37,10 @@ pub(super) fn adopt(store: &Store, path: &str, node_name: &str) {
     let mut transaction = Transaction::new();
     let keys = merge_cluster_keys(store, &foreign, &mut transaction);
     add_missing(BANS, store, &foreign, &mut transaction);
-    if name_of(&foreign).as_deref() == Some(node_name) {
+    if name_of(&foreign).as_ref() == Some(&loaded.settings.node_name) {
+        if let Err(error) = announced::adopt(loaded, Path::new(path)) {
+            return tracing::warn!(target: "agent", "Cannot adopt {path}: {error}");
+        }
         add_missing(LOCAL_KEYS, store, &foreign, &mut transaction);
     }
     transaction.put(TABLE, path, "");
@@ -43,7 +52,13 @@ pub(super) fn adopt(store: &Store, path: &str, node_name: &str) {
     );
 }
 
-fn open(path: &Path) -> Result<Store, String> {
+/// Compares only the file names, which are hashes of the contents, because a path has many spellings.
+pub(super) fn is_adopted(store: &Store, copy: &Path) -> bool {
+    let mut adopted = store.load(TABLE).into_keys();
+    adopted.any(|path| Path::new(OsStr::from_bytes(&path)).file_name() == copy.file_name())
+}
+
+pub(super) fn open(path: &Path) -> Result<Store, String> {
     let file = with_suffix(path, STORE_SUFFIX);
     if !file.is_file() {
         return Err(format!("there is no file '{}'", file.display()));

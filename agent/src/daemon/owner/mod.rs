@@ -2,9 +2,11 @@
 //!
 //! - `identity`: what a store records about its cluster, and whether that is another one
 //! - `node`: the files of another node of the same cluster
+//! - `announced`: the tags file and the services file
 //! - `adoption`: taking over another cluster's keys and bans on purpose
 
 mod adoption;
+mod announced;
 mod identity;
 mod node;
 
@@ -19,6 +21,7 @@ use ssh_key::HashAlg;
 
 use super::source::{Loaded, read_keyring};
 use crate::agent::Agent;
+use crate::agent::health::set_aside::SetAside;
 use identity::Identity;
 
 /// Has the owner's name under [`NAME`], and its cluster's [`Identity`].
@@ -29,6 +32,9 @@ const NAME: &str = "name";
 const KEPT: [&str; 3] = ["signatures", "imported", adoption::TABLE];
 
 const STORE_SUFFIX: &str = ".store";
+
+/// Precedes the hash in the name of a copy.
+const COPY_INFIX: &str = ".foreign-";
 
 /// How much of a hash the name of a copy has, in bytes.
 const ID_BYTES: usize = 6;
@@ -43,9 +49,9 @@ pub(super) fn claim(store: &Store, loaded: &mut Loaded) -> Result<bool, String> 
     };
     let keyring = read_keyring(&loaded.settings)?;
     let mut current = Identity::of(&loaded.settings, loaded.label(), keyring.as_ref());
-    let settings = &mut loaded.settings;
+    let name = loaded.settings.node_name.clone();
     let owner = name_of(store);
-    let is_renamed = owner.as_ref().is_some_and(|it| *it != settings.node_name);
+    let is_renamed = owner.as_ref().is_some_and(|it| *it != name);
     // Earlier releases recorded no cluster, so their stores count as this one's.
     let stored = Identity::load(store);
     let differences = stored
@@ -54,18 +60,53 @@ pub(super) fn claim(store: &Store, loaded: &mut Loaded) -> Result<bool, String> 
     let is_foreign = is_renamed || differences.is_some();
     let mut transaction = Transaction::new();
     if let Some(differences) = differences {
-        leave_behind(&files, &differences, &mut transaction)?;
+        leave_behind(&files, loaded, &differences, &mut transaction)?;
     } else {
-        node::take_over(&files, owner.as_deref(), settings, &mut transaction)?;
+        node::take_over(
+            &files,
+            owner.as_deref(),
+            &mut loaded.settings,
+            &mut transaction,
+        )?;
         current.keep_seeds(stored);
     }
-    transaction.put(TABLE, NAME, settings.node_name.as_str());
+    transaction.put(TABLE, NAME, name);
     current.save(&mut transaction);
     store.write(transaction);
-    if let Some(path) = loaded.adopted() {
-        adoption::adopt(store, path, &loaded.settings.node_name);
-    }
+    adoption::adopt(store, loaded);
     Ok(is_foreign)
+}
+
+/// Returns the copies of other clusters' files that lie beside a claimed store, and have not been adopted.
+pub(super) fn set_aside(store: &Store) -> Vec<SetAside> {
+    let prefix = with_suffix(&store.path().with_extension(""), COPY_INFIX);
+    let start = prefix.file_name().unwrap_or_default().to_string_lossy();
+    let current = Identity::load(store).unwrap_or_default();
+    let copy = |entry: fs::DirEntry| {
+        let file = entry.file_name().into_string().ok()?;
+        let id = file.strip_prefix(&*start)?.strip_suffix(STORE_SUFFIX)?;
+        let name = with_suffix(&prefix, id);
+        if adoption::is_adopted(store, &name) {
+            return None;
+        }
+        let is_own = adoption::open(&name).is_ok_and(|copy| {
+            let is_renamed = name_of(&copy) != name_of(store);
+            let snapshot = fs::read(&name).unwrap_or_default();
+            Identity::load(&copy)
+                .is_some_and(|it| it.other_cluster(&current, is_renamed, &snapshot).is_none())
+        });
+        let store = entry.path();
+        Some(SetAside {
+            store,
+            name,
+            is_own,
+        })
+    };
+    let directory = prefix.parent().filter(|it| !it.as_os_str().is_empty());
+    let entries = fs::read_dir(directory.unwrap_or(Path::new("."))).into_iter();
+    let mut copies = Vec::from_iter(entries.flatten().flatten().filter_map(copy));
+    copies.sort_by_key(|copy| !copy.is_own);
+    copies
 }
 
 /// Keeps the stored identity up to date while the keys are rotated, until the node stops.
@@ -89,20 +130,24 @@ pub(super) async fn follow_keys(agent: Arc<Agent>) {
 /// Sets the files of another cluster aside, and empties them.
 fn leave_behind(
     files: &Files<'_>,
+    loaded: &mut Loaded,
     differences: &str,
     transaction: &mut Transaction,
 ) -> Result<(), String> {
     let copy = files.name_of_copy();
     let path = files.store.path().display();
-    files.set_aside(&copy).map_err(|error| {
-        format!("cannot set aside '{path}', which belongs to another cluster: {error}")
-    })?;
+    let moved = files.set_aside(&copy);
+    moved
+        .and_then(|()| announced::set_aside(loaded, &copy))
+        .map_err(|error| {
+            format!("cannot set aside '{path}', which belongs to another cluster: {error}")
+        })?;
     let copy = copy.display();
     tracing::warn!(
         target: "agent",
         "The store '{path}' belongs to another cluster: {differences}. The agent starts without its \
-         members, keys, bans and events, which are kept aside in {copy}{STORE_SUFFIX}. To adopt the keys and \
-         bans for this cluster, restart the agent with -set adopt_snapshot={copy}"
+         members, keys, bans, events, tags and services, which are kept aside in {copy}*. To adopt them for \
+         this cluster, restart the agent with -set adopt_snapshot={copy}"
     );
     for table in files.store.tables() {
         if !KEPT.contains(&table.as_str()) {
@@ -145,7 +190,7 @@ impl Files<'_> {
             .iter()
             .map(|it| format!("{it:02x}"))
             .collect();
-        with_suffix(&path.with_extension(""), &format!(".foreign-{id}"))
+        with_suffix(&path.with_extension(""), &format!("{COPY_INFIX}{id}"))
     }
 
     /// Copies both files, and then empties the snapshot. After an error, both are unchanged.

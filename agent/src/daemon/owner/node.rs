@@ -6,13 +6,14 @@
 use serf_core::snapshot::{Replay, State};
 use serf_tokio::files::Transaction;
 
-use super::{Files, with_suffix};
+use super::adoption::{self, LOCAL_KEYS};
+use super::{Files, name_of, with_suffix};
 use crate::config::Settings;
 
 const CURSORS: &str = "event-cursors";
 
 /// The tables that belong to one node. Cluster keys and bans are the same on all.
-const PERSONAL: [&str; 4] = [CURSORS, "local-keys", "handler-jobs", "coalescing"];
+const PERSONAL: [&str; 4] = [CURSORS, LOCAL_KEYS, "handler-jobs", "coalescing"];
 
 /// How many of the other node's peers become seeds.
 const MAX_SEEDS: usize = 16;
@@ -42,6 +43,10 @@ pub(super) fn take_over(
         None => return Ok(()),
     };
     let copy = with_suffix(path, ".foreign");
+    // A host may have started under a wrong name once. Its own copy is about to be replaced.
+    let earlier = adoption::open(&copy).ok();
+    let own = earlier.filter(|earlier| name_of(earlier).as_ref() == Some(name));
+    let own_keys = own.map(|own| own.load(LOCAL_KEYS)).unwrap_or_default();
     files.set_aside(&copy).map_err(|error| {
         let path = path.display();
         format!("cannot set aside '{path}', which belongs to a node of {other}: {error}")
@@ -56,6 +61,12 @@ pub(super) fn take_over(
         for key in store.load(table).into_keys() {
             transaction.delete(table, key);
         }
+    }
+    if !own_keys.is_empty() {
+        tracing::info!(target: "agent", "Took back the local keys that '{name}' had before its name changed");
+    }
+    for (key, value) in own_keys {
+        transaction.put(LOCAL_KEYS, key, value);
     }
     if settings.start_join.is_empty() && settings.retry_join.addrs.is_empty() {
         let peers = state.alive().values().take(MAX_SEEDS);

@@ -16,6 +16,8 @@ pub(crate) const LASTING: Duration = Duration::from_secs(30);
 /// What the agent that asks knows by itself.
 #[derive(Debug, Default)]
 pub(crate) struct LocalView {
+    /// The sentence about its own ban, which explains all else that it sees.
+    pub(crate) ban: Option<String>,
     /// The members that it has lost and that nothing has replaced, with the time since their failure.
     pub(crate) lost: BTreeMap<Name, Duration>,
     /// Sentences about problems that no report shows.

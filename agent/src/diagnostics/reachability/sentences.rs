@@ -16,6 +16,9 @@ const MAX_FINDINGS: usize = 6;
 
 /// Returns a sentence for each problem, the most serious first.
 pub(super) fn problems(evidence: &Evidence, grouping: &Grouping, now: Timestamp) -> Vec<String> {
+    if let Some(ban) = &evidence.local.ban {
+        return vec![ban.clone()];
+    }
     let writer = Writer {
         evidence,
         grouping,

@@ -79,7 +79,8 @@ fn resolve(query: &Query<'_>, zone: &Zone, ready: bool, reply: &mut Reply<'_>) -
     found.map_or(Code::NoSuchName, |_| Code::NoError)
 }
 
-/// The agent answers only for the addresses of members, so that a resolver asks its next server for others.
+/// The agent answers only for the addresses of members, and refuses the others, whose names it does not know. Some
+/// resolvers then ask their next server, but dnsmasq passes the refusal on.
 fn resolve_reverse(
     ip: IpAddr,
     zone: &Zone,

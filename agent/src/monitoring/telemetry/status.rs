@@ -48,6 +48,7 @@ pub(crate) fn of_health(ready: bool, reasons: &[String], warnings: &[String]) ->
 const REASONS: &[&str] = &[
     "address-lost",
     "alone",
+    "banned",
     "cannot-decrypt",
     "cut-off",
     "doubt",
@@ -72,6 +73,7 @@ const WARNINGS: &[&str] = &[
     "old-key",
     "partial-partition",
     "rollout-drain",
+    "set-aside",
     "slow-members",
     "snapshot",
     "store",

@@ -46,6 +46,18 @@ pub(super) enum Denied {
     ReadToken,
 }
 
+impl Denied {
+    /// Returns the reason for the log, without the client's own text.
+    pub(super) const fn summary(&self) -> &'static str {
+        match self {
+            Self::Host { .. } => "it uses a host name that is not the agent's",
+            Self::CrossSite => "it comes from a page of another site",
+            Self::ReadOnly => "the agent has no http_auth",
+            Self::Token | Self::ReadToken => "it has not shown the token that this needs",
+        }
+    }
+}
+
 /// The conditions for a request.
 #[derive(Debug, Clone)]
 pub(crate) struct Access {

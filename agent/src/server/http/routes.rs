@@ -129,6 +129,9 @@ async fn route(
     let mut admitted = access.admit(headers, path == "/");
     if changes {
         admitted = admitted.and_then(|()| access.admit_change(headers));
+        if let Err(why) = &admitted {
+            client.is_refused(&path, why.summary());
+        }
     }
     admitted.map_err(|why| Refusal(StatusCode::FORBIDDEN, why.to_string()))?;
     let query = request.uri().query();

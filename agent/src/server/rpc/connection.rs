@@ -89,6 +89,8 @@ pub(super) struct Connection {
     token: Zeroizing<String>,
     secrets: watch::Receiver<Secrets>,
     auth_refusals: u32,
+    /// Whether the audit trail has a write of this client from before it authenticated.
+    is_refusal_logged: bool,
     subscriptions: HashMap<u64, Subscription>,
     tasks: JoinSet<io::Result<()>>,
     monitor: Option<u64>,
@@ -153,6 +155,7 @@ impl Connection {
             authenticated,
             read_only: false,
             auth_refusals: 0,
+            is_refusal_logged: false,
             subscriptions: HashMap::new(),
             tasks: JoinSet::new(),
             monitor: None,
@@ -276,6 +279,7 @@ impl Connection {
         }
         if !self.authenticated && name != command::HANDSHAKE && name != command::AUTH {
             self.auth_refusals += 1;
+            self.audit_refusal(&name);
             if self.auth_refusals < MAX_AUTH_REFUSALS {
                 // As in HashiCorp Serf, a body is read as the next header and refused too.
                 return Err(refused(error::AUTH_REQUIRED));

@@ -12,13 +12,30 @@ use crate::discovery::service::{self, WHOLE_HOST};
 use crate::system::sync::lock;
 use crate::text::list;
 
-/// Within [`WRONG_TOKEN_PERIOD`], this many wrong tokens get a line each. Any client can send more.
-const MAX_WRONG_TOKENS: u32 = 10;
-const WRONG_TOKEN_PERIOD: Duration = Duration::from_secs(30);
+/// Within [`PERIOD`], this many refusals of one kind get a line each. Any client can cause more.
+const MAX_REFUSALS: u32 = 10;
+const PERIOD: Duration = Duration::from_secs(30);
 
-/// The start of the current period, and its number of wrong tokens.
-static WRONG_TOKENS: Mutex<Option<(Instant, u32)>> = Mutex::new(None);
-static FURTHER_WRONG_TOKENS: LazyLock<Bursts> = LazyLock::new(Bursts::default);
+static WRONG_TOKENS: LazyLock<Refusals> = LazyLock::new(Refusals::default);
+static REFUSED_WRITES: LazyLock<Refusals> = LazyLock::new(Refusals::default);
+
+#[derive(Debug, Default)]
+struct Refusals {
+    /// The start of the current period, and its number of refusals.
+    period: Mutex<Option<(Instant, u32)>>,
+    further: Bursts,
+}
+
+impl Refusals {
+    /// Counts a refusal, and returns whether it gets a line of its own.
+    fn count(&self) -> bool {
+        let mut period = lock(&self.period);
+        period.take_if(|(began, _)| began.elapsed() >= PERIOD);
+        let (_, count) = period.get_or_insert((Instant::now(), 0));
+        *count = count.saturating_add(1);
+        *count <= MAX_REFUSALS
+    }
+}
 
 /// One connection of a client of RPC or HTTP.
 #[derive(Debug, Clone)]
@@ -113,14 +130,21 @@ impl Client {
     }
 
     pub(crate) fn shows_wrong_token(&self) {
-        let mut period = lock(&WRONG_TOKENS);
-        period.take_if(|(began, _)| began.elapsed() >= WRONG_TOKEN_PERIOD);
-        let (_, count) = period.get_or_insert((Instant::now(), 0));
-        *count = count.saturating_add(1);
-        if *count <= MAX_WRONG_TOKENS {
+        if WRONG_TOKENS.count() {
             tracing::warn!(target: "agent", "Audit: {} shows a wrong token", self.name);
         } else {
-            FURTHER_WRONG_TOKENS.add("clients have shown", "more wrong token", &[&self.name]);
+            let further = &WRONG_TOKENS.further;
+            further.add("clients have shown", "more wrong token", &[&self.name]);
+        }
+    }
+
+    /// Logs a write that the client has no right to. `request` is a command or a path.
+    pub(crate) fn is_refused(&self, request: &str, why: &str) {
+        if REFUSED_WRITES.count() {
+            tracing::warn!(target: "agent", "Audit: {} is refused {request:?}: {why}", self.name);
+        } else {
+            let further = &REFUSED_WRITES.further;
+            further.add("clients were refused", "more write", &[&self.name]);
         }
     }
 }

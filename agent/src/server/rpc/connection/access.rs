@@ -76,6 +76,14 @@ impl Connection {
         }
     }
 
+    /// Logs the first write of a client that has not authenticated. Its body would count as a second one.
+    pub(super) fn audit_refusal(&mut self, name: &str) {
+        if !only_reads(name) && !self.is_refusal_logged {
+            self.is_refusal_logged = true;
+            self.client.is_refused(name, "it has not shown a token");
+        }
+    }
+
     /// Refuses a command that the read-only token does not allow, and leaves the connection usable.
     pub(super) async fn deny(&mut self, name: &str) -> Replied {
         self.client().asks_to(format_args!(

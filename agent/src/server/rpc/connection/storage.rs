@@ -10,11 +10,13 @@ const MAX_LISTED: usize = 1000;
 impl Connection {
     pub(super) async fn queue(&mut self) -> Replied {
         let request: msg::QueueRequest = self.body().await?;
+        if request.purge && self.read_only {
+            let action = "purge waiting events, which its read-only token does not allow";
+            self.client.asks_to(action);
+            return Err(refused(msg::error::READ_ONLY));
+        }
         if request.purge {
             self.client.asks_to("purge waiting events");
-        }
-        if request.purge && self.read_only {
-            return Err(refused(msg::error::READ_ONLY));
         }
         let selection = Selection {
             handler: request.handler,
