@@ -26,6 +26,11 @@ pub struct Reachability {
     /// The sites from which all recent answers took that long, sorted by region. If this node or its own link
     /// is slow, every site seems so.
     pub slow_sites: Vec<SlowSite>,
+    /// The live peers that acknowledge small datagrams, but none of the last six with over 400 bytes of payloads,
+    /// sorted by name. The MTU of the path is probably below the packet size, but heavy loss can look the same.
+    ///
+    /// This is a sample too, of the peers to which this node has recently sent such datagrams.
+    pub peers_without_large_packets: Vec<Name>,
 }
 
 impl Reachability {

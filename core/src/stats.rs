@@ -257,6 +257,8 @@ counters! {
     late_acks,
     /// Packets and stream frames encrypted. All members together may encrypt at most 2^32 with one key.
     encryptions,
+    /// Probes that were answered in time, but on a detour. They also count as saved by helpers or by a stream.
+    probes_answered_on_detours,
 }
 
 /// Statistics of one broadcast queue.

@@ -1,4 +1,4 @@
-//! Datagrams that arrive in one direction only, made so by a packet filter in a network namespace
+//! Datagrams that arrive in one direction only, or only if they are small, made so by a packet filter in a network namespace
 //! of the test's own.
 
 use std::io::{Read, Write};
@@ -10,23 +10,27 @@ use crate::support::{Agent, Which, eventually};
 /// Set where the packet filter may be changed.
 const MARK: &str = "SERF_TEST_NAMESPACE";
 
-/// Runs this test program again in a namespace of its own, where the kernel allows that, for the
-/// one test that needs it.
 #[serf_test_macros::needs(namespaces)]
 #[test]
 fn datagrams_that_arrive_in_one_direction_only_degrade_the_health_of_both_sides() {
+    run_in_a_namespace("one_way::in_a_namespace");
+}
+
+#[serf_test_macros::needs(namespaces)]
+#[test]
+fn a_path_that_drops_large_packets_is_named() {
+    run_in_a_namespace("one_way::large_packets_in_a_namespace");
+}
+
+/// Runs this test program again in a namespace of its own, for one test.
+fn run_in_a_namespace(test: &str) {
     let unshare = || {
         let mut command = Command::new("unshare");
         command.arg("--map-root-user").arg("--net").env(MARK, "1");
         command
     };
     let again = std::env::current_exe().unwrap();
-    let inner = [
-        "--exact",
-        "--ignored",
-        "--nocapture",
-        "one_way::in_a_namespace",
-    ];
+    let inner = ["--exact", "--ignored", "--nocapture", test];
     let output = unshare().arg(again).args(inner).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(
@@ -99,4 +103,33 @@ fn in_a_namespace() {
             && answer.contains("alpha, gamma directly over UDP; Serf's traffic goes over TCP");
         told.then_some(()).ok_or(answer)
     });
+}
+
+#[test]
+#[ignore = "changes the packet filter: another test runs it in a network namespace"]
+fn large_packets_in_a_namespace() {
+    assert!(
+        std::env::var_os(MARK).is_some(),
+        "not on this machine's own packet filter"
+    );
+    system("ip", &["link", "set", "lo", "up"]);
+    let near = crate::containers::start("near", &[]);
+    let far = crate::containers::start("far", &[&format!("-join={}", near.ip)]);
+    near.wait_for_members(&[("far", "alive"), ("near", "alive")]);
+    let rule = format!(
+        "-A INPUT -p udp -d {} -m length --length 480: -j DROP",
+        far.ip
+    );
+    system("iptables", &rule.split(' ').collect::<Vec<_>>());
+    near.run(
+        Which::Ours,
+        "event",
+        &["-coalesce=false", "e", &"x".repeat(470)],
+    );
+    crate::storage::wait_for_page(&near, "/healthz", "(see packet_size): far");
+    let explained = crate::support::stdout(&far.run(Which::Ours, "reachability", &["-explain"]));
+    assert!(
+        explained.contains("Large packets from near do not reach far"),
+        "{explained}"
+    );
 }

@@ -121,6 +121,13 @@ impl Links {
         self.by_peer.get(&peer).map(|link| &**link)
     }
 
+    /// Returns the peers whose paths drop large packets.
+    pub(super) fn passing_only_small_packets(&self) -> impl Iterator<Item = PeerId> {
+        let links = self.by_peer.values();
+        let links = links.filter(|link| link.passes_only_small_packets());
+        links.map(|link| link.peer.id)
+    }
+
     /// Returns the links that have something queued or in flight.
     pub(super) fn active(&self) -> impl Iterator<Item = &Link> {
         self.active.iter().filter_map(|peer| self.get(*peer))

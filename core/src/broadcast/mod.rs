@@ -42,7 +42,7 @@ use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::context::peer::{Peer, PeerId};
 use crate::limits::{LIFETIME_PROBES, gossip_len};
-use crate::member::Slot;
+use crate::member::{Name, Slot};
 use crate::membership::Members;
 use crate::wire::Wire;
 use crate::wire::message::{
@@ -70,6 +70,21 @@ pub(crate) struct Broadcast {
 }
 
 impl Broadcast {
+    /// Returns the live peers whose links lose all large packets, sorted by name.
+    pub(crate) fn peers_without_large_packets(&self, members: &Members) -> Vec<Name> {
+        let peers: Vec<_> = self.links.passing_only_small_packets().collect();
+        if peers.is_empty() {
+            return Vec::new();
+        }
+        let records = members.table().iter().map(|(_, record)| record);
+        let mut names: Vec<_> = records
+            .filter(|record| record.state().is_live() && peers.contains(&record.profile.id))
+            .map(|record| record.profile.name.clone())
+            .collect();
+        names.sort_unstable();
+        names
+    }
+
     /// Sends a payload to all other members that support the tree. `command`, if any, ends with
     /// [`Outcome::Spread`](crate::Outcome::Spread).
     pub(crate) fn send_to_all(

@@ -91,6 +91,7 @@ impl Node {
             detours: self.paths.detours(&self.members, &self.cx),
             slow_peers: self.members.slow_peers(&self.cx),
             slow_sites: self.members.slow_sites(&self.cx),
+            peers_without_large_packets: self.broadcast.peers_without_large_packets(&self.members),
         }
     }
 

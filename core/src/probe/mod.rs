@@ -359,6 +359,7 @@ impl Detector {
             cx.counters.probes_saved_by_helpers += 1;
         }
         if !arrival.is_direct() {
+            cx.counters.probes_answered_on_detours += u64::from(!probe.indirect);
             let Probe { slot, stream, .. } = probe;
             return Acked::Detoured { slot, stream };
         }

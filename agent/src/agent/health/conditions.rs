@@ -145,7 +145,15 @@ impl Agent {
         let culprits = lock(&self.culprits);
         let strings = |names: Vec<Name>| names.iter().map(Name::to_string).collect();
         let unclear = culprits.unclear.iter().map(|it| it.member.to_string());
+        let mut without_large_packets = self.reporter.peers_without_large_packets();
+        let is_culprit = culprits.includes(self.handle.name());
+        without_large_packets.retain(|peer| !is_culprit && !culprits.includes(peer));
         let conditions = [
+            Condition::warning(
+                "large-packets",
+                "large packets do not reach these members, although small ones do (see packet_size)",
+                strings(without_large_packets),
+            ),
             Condition::warning(
                 "wrong-key",
                 "this agent cannot decrypt what these members send, so their gossip keys differ",

@@ -1,5 +1,7 @@
 //! Puts into words what is wrong with members themselves: their keys, their links and their processes.
 
+use std::collections::BTreeSet;
+
 use super::culprits::{Cause, Culprit};
 use super::evidence::Evidence;
 use super::grouping::Grouping;
@@ -16,6 +18,21 @@ pub(super) fn keys(evidence: &Evidence) -> Option<String> {
         format!(
             "The gossip key of {} differs from that of {others}; compare them with `serf keys -list`.",
             subject(evidence, members)
+        )
+    })
+}
+
+pub(super) fn large_packets(evidence: &Evidence) -> Option<String> {
+    let paths = &evidence.without_large_packets;
+    let end = |side: usize| {
+        let members = BTreeSet::from_iter(paths.iter().map(|ends| ends[side]));
+        subject(evidence, &Vec::from_iter(members))
+    };
+    (!paths.is_empty()).then(|| {
+        format!(
+            "Large packets from {} do not reach {}, although small ones do; check the path's MTU, or lower packet_size on all members.",
+            end(0),
+            end(1)
         )
     })
 }

@@ -81,6 +81,8 @@ pub(super) struct Evidence {
     /// Sorted by name.
     pub(super) peers: Vec<Peer>,
     pub(super) paths: Vec<Path>,
+    /// The senders and receivers of the paths that drop large packets.
+    pub(super) without_large_packets: Vec<[usize; 2]>,
     /// The members whose gossip keys differ from those of the rest.
     pub(super) with_other_keys: Vec<usize>,
     pub(super) local: LocalView,
@@ -128,6 +130,12 @@ impl Evidence {
                 }
             }
         }
+        let mut without_large_packets = Vec::new();
+        for (reporter, report) in reports {
+            let ends = |peer: &String| Some([index(reporter)?, index(peer)?]);
+            without_large_packets.extend(report.without_large_packets.iter().filter_map(ends));
+        }
+        without_large_packets.retain(|[from, to]| !is_culprit[*from] && !is_culprit[*to]);
         paths.retain(|path| path.lacks_udp() || path.lacks_tcp);
         // A path that fails for a known cause at one of its ends is no fault of the network.
         paths.retain(|path| {
@@ -140,6 +148,7 @@ impl Evidence {
             with_other_keys: (0..peers.len()).filter(|&it| has_other_keys[it]).collect(),
             peers,
             paths,
+            without_large_packets,
             local,
             not_asked: None,
         }

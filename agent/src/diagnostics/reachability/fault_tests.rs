@@ -160,7 +160,7 @@ impl World {
         Report {
             paths,
             keys: vec![key],
-            other_keys: Vec::new(),
+            ..Report::default()
         }
     }
 
@@ -266,6 +266,21 @@ fn a_member_behind_a_filter_is_not_called_lossy() {
     };
     let culprits = Culprits::among(&BTreeMap::from_iter([(name(0), filtered)]), 6, false, PACE);
     assert_eq!(culprits, Culprits::default());
+}
+
+#[test]
+fn answers_on_the_detours_of_peers_are_no_loss() {
+    let mut meter = Meter::new(PACE);
+    for second in (2..200).step_by(2) {
+        let reading = Reading {
+            probes: 2,
+            missed: 1,
+            detoured: 1,
+            peers: 5,
+            ..Reading::default()
+        };
+        assert_eq!(meter.record(&reading, Duration::from_secs(second)), None);
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //!
 //! - `report`, `reporter`: what one member knows, and how it answers the query
 //! - `tcp`: which peers accept no connection. The node itself notices only the loss of datagrams.
+//! - `large`: which peers get no large packets
 //! - `survey`, `evidence`: the query, and all that it has returned
 //! - `symptoms`, `culprits`: what a member measures about itself, and which members are lossy, slow or stalling
 //! - `late`: the slow members that publish no symptoms, from what the node reports
@@ -18,6 +19,7 @@ mod evidence;
 mod fault_tests;
 mod grouping;
 mod keys;
+mod large;
 mod late;
 mod matrix;
 mod report;

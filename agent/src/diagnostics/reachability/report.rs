@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 /// The paths in one report. A member that knows more sends a random sample.
 pub(super) const MAX_PATHS: usize = 32;
 
-/// The peers with other keys in one report.
-pub(super) const MAX_OTHER_KEYS: usize = 4;
+/// The peers in each of the other lists of a report.
+pub(super) const MAX_PEERS: usize = 4;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Report {
@@ -17,6 +17,9 @@ pub(super) struct Report {
     /// Some of the peers that it cannot decrypt, or that lack its primary key.
     #[serde(rename = "o", default, skip_serializing_if = "Vec::is_empty")]
     pub(super) other_keys: Vec<String>,
+    /// Some of the peers that its large packets do not reach.
+    #[serde(rename = "l", default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) without_large_packets: Vec<String>,
 }
 
 /// A peer that the member does not reach directly over UDP, TCP or both. The keys are short, because a
@@ -54,7 +57,8 @@ impl Report {
     pub(super) fn decode(payload: &[u8]) -> Option<Self> {
         let mut report: Self = serde_json::from_slice(payload).ok()?;
         report.paths.truncate(MAX_PATHS);
-        report.other_keys.truncate(MAX_OTHER_KEYS);
+        report.other_keys.truncate(MAX_PEERS);
+        report.without_large_packets.truncate(MAX_PEERS);
         Some(report)
     }
 }

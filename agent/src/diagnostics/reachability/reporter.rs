@@ -13,7 +13,8 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::report::{BrokenPath, MAX_OTHER_KEYS, MAX_PATHS, Report, Udp};
+use super::large::LargePackets;
+use super::report::{BrokenPath, MAX_PATHS, MAX_PEERS, Report, Udp};
 use super::tcp::TcpPaths;
 use super::{is_recent_release, keys};
 use crate::system::sync::lock;
@@ -55,6 +56,7 @@ const UNDECRYPTABLE_MEMORY: Duration = Duration::from_secs(100);
 pub(crate) struct Reporter {
     node: Handle,
     tcp: Mutex<TcpPaths>,
+    large: Mutex<LargePackets>,
     /// When each member last sent something that could not be decrypted.
     undecryptable: Mutex<BTreeMap<Name, Instant>>,
     /// Held during a round of connections.
@@ -67,6 +69,7 @@ impl Reporter {
         Arc::new(Self {
             node,
             tcp: Mutex::new(TcpPaths::new(Instant::now())),
+            large: Mutex::default(),
             undecryptable: Mutex::default(),
             dialling: tokio::sync::Mutex::default(),
             responders: Semaphore::new(MAX_RESPONDERS),
@@ -77,7 +80,9 @@ impl Reporter {
     pub(crate) async fn watch(self: Arc<Self>) -> Result<(), Stopped> {
         loop {
             sleep(ROUND_INTERVAL).await;
-            let has_detours = !self.node.reachability().await?.detours.is_empty();
+            let reachability = self.node.reachability().await?;
+            lock(&self.large).record(reachability.peers_without_large_packets, Instant::now());
+            let has_detours = !reachability.detours.is_empty();
             let is_due = lock(&self.tcp).is_due(Instant::now());
             if has_detours || is_due {
                 self.dial_peers(has_detours).await?;
@@ -90,6 +95,11 @@ impl Reporter {
         let failing = lock(&self.tcp).failing(Instant::now()).into_iter();
         let lasting = failing.filter(|(_, age)| *age >= LASTING);
         lasting.map(|(name, _)| name).collect()
+    }
+
+    /// Returns the peers that this member's large packets have recently not reached.
+    pub(crate) fn peers_without_large_packets(&self) -> Vec<Name> {
+        lock(&self.large).peers()
     }
 
     /// Records an event that says which members have other keys.
@@ -197,12 +207,11 @@ impl Reporter {
         let keyring = self.node.keyring().await?;
         let mut other_keys = self.undecryptable_peers();
         other_keys.extend(self.node.stats().await?.members_without_primary_key);
-        fastrand::shuffle(&mut other_keys);
-        other_keys.truncate(MAX_OTHER_KEYS);
         Ok(Report {
             paths,
             keys: keyring.as_ref().map(keys::fingerprints).unwrap_or_default(),
-            other_keys: other_keys.iter().map(Name::to_string).collect(),
+            other_keys: sample(other_keys),
+            without_large_packets: sample(self.peers_without_large_packets()),
         })
     }
 
@@ -242,6 +251,11 @@ impl Reporter {
         });
         Ok((names, addrs))
     }
+}
+
+fn sample(mut peers: Vec<Name>) -> Vec<String> {
+    fastrand::shuffle(&mut peers);
+    peers.iter().take(MAX_PEERS).map(Name::to_string).collect()
 }
 
 fn broken_path(peer: &Name, udp: Udp<String>, age: Duration) -> BrokenPath {

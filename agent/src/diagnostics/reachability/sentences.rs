@@ -29,10 +29,12 @@ pub(super) fn problems(evidence: &Evidence, grouping: &Grouping, now: Timestamp)
     if evidence.is_minority() {
         problems.push(writer.minority());
         problems.extend(writer.broken_paths());
+        problems.extend(causes::large_packets(evidence));
         problems.extend(causes::culprits(evidence));
     } else {
         problems.extend(writer.silent());
         problems.extend(writer.broken_paths());
+        problems.extend(causes::large_packets(evidence));
         problems.extend(causes::culprits(evidence));
         // Members that failed long ago must not hide a partition.
         problems.extend(writer.failed());

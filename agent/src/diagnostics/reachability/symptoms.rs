@@ -55,6 +55,8 @@ pub(crate) struct Reading {
     pub(crate) probes: u64,
     /// Those of them that got no direct answer in time.
     pub(crate) missed: u64,
+    /// Those of the missed ones that were answered in time on a detour, which may be only the peer's.
+    pub(crate) detoured: u64,
     /// The mean round trip of the direct answers.
     pub(crate) round_trip: Option<Duration>,
     /// The answers of any kind that took longer than the probe timeout.
@@ -74,6 +76,7 @@ impl Reading {
         Self {
             probes: change(|it| it.probes).saturating_sub(change(|it| it.failed_probes)),
             missed: change(|it| it.probes_saved_by_helpers + it.probes_saved_by_stream),
+            detoured: change(|it| it.probes_answered_on_detours),
             round_trip: change(|it| it.round_trip_micros)
                 .checked_div(change(|it| it.round_trips))
                 .map(Duration::from_micros),
@@ -152,7 +155,8 @@ impl Meter {
             span: now - previous,
             probes: reading.probes,
             missed: reading.missed,
-            explained: 0.0,
+            // Behind a firewall that drops only incoming datagrams, a member has no detour, but its peers do.
+            explained: reading.detoured as f64,
             round_trip: reading.round_trip,
             delay: reading.delay,
         });

@@ -65,6 +65,7 @@ const WARNINGS: &[&str] = &[
     "handler-failed",
     "handler-loss",
     "key-rotation",
+    "large-packets",
     "lossy-members",
     "lossy-network",
     "missed-rotation",

@@ -33,6 +33,9 @@ const SILENT_TIMEOUTS: u8 = 2;
 /// Consecutive timeouts after which exponential backoff starts.
 const BACKOFF_TIMEOUTS: u8 = 3;
 
+/// Consecutive losses of large packets from which a path is reported to drop them.
+const MAX_LARGE_LOSSES: u8 = 6;
+
 /// How long an item waits before it goes to a legacy peer. The peer gossips it on, and that copy
 /// should not overtake the tree.
 const LEGACY_DELAY: Duration = Duration::from_millis(25);
@@ -57,6 +60,10 @@ impl InFlight {
         let is_call = |item: &Item| item.class == Some(Class::Call);
         !self.items.is_empty() && self.items.iter().all(is_call)
     }
+}
+
+fn is_large(items: &[Item]) -> bool {
+    items.iter().map(|item| item.size).sum::<usize>() > SMALL_PACKET
 }
 
 /// The sending side of the link to one peer. The receiving side has no state.
@@ -88,6 +95,8 @@ pub(super) struct Link {
     /// Timeouts of large packets since an item was acknowledged. Unlike `timeouts`, this keeps
     /// growing on a path that passes only small packets.
     losses: u8,
+    /// Timeouts of large packets since a large one was acknowledged. This only serves diagnosis.
+    large_losses: u8,
 }
 
 impl Link {
@@ -111,6 +120,7 @@ impl Link {
             unanswered_since: None,
             timeouts: 0,
             losses: 0,
+            large_losses: 0,
         }
     }
 
@@ -227,6 +237,9 @@ impl Link {
         if !items.is_empty() {
             self.losses = 0;
         }
+        if is_large(&items) {
+            self.large_losses = 0;
+        }
         // Repair opens links to many peers, and uses most of them only once. The others keep their buffers until a reap.
         if !is_in_use {
             self.shrink_if_idle();
@@ -307,6 +320,7 @@ impl Link {
     pub(super) fn reset_timeouts(&mut self) {
         self.timeouts = 0;
         self.losses = 0;
+        self.large_losses = 0;
         self.unanswered_since = None;
     }
 
@@ -322,6 +336,12 @@ impl Link {
     /// Returns `true` if the peer answers, although its large packets keep timing out. Everything else waits behind those.
     pub(super) const fn loses_large_packets(&self) -> bool {
         self.losses > self.timeouts
+    }
+
+    /// Returns `true` if so many large packets in a row were lost that chance is unlikely. A silent peer gets
+    /// only polls, so this one has acknowledged small packets in between.
+    pub(super) const fn passes_only_small_packets(&self) -> bool {
+        self.large_losses >= MAX_LARGE_LOSSES
     }
 
     /// Returns `true` if the peer has answered nothing for the whole lifetime of an item.

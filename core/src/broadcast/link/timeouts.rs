@@ -3,12 +3,12 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{BACKOFF_TIMEOUTS, Link, SILENT_TIMEOUTS};
+use super::{BACKOFF_TIMEOUTS, Link, SILENT_TIMEOUTS, is_large};
 use crate::broadcast::item::Item;
 use crate::broadcast::ring::Sector;
 use crate::context::Cx;
 use crate::context::delay::{Place, queueing_limit};
-use crate::limits::{LIFETIME_PROBES, SMALL_PACKET};
+use crate::limits::LIFETIME_PROBES;
 use crate::time::Instant;
 
 /// Transmissions after which an item is dropped.
@@ -86,8 +86,10 @@ impl Link {
                 self.window.on_loss();
                 let unanswered = self.unanswered_since.is_some_and(|at| at <= packet.sent);
                 self.timeouts = self.timeouts.saturating_add(unanswered.into());
-                let size: usize = packet.items.iter().map(|item| item.size).sum();
-                self.losses = self.losses.saturating_add((size > SMALL_PACKET).into());
+                if is_large(&packet.items) {
+                    self.losses = self.losses.saturating_add(1);
+                    self.large_losses = self.large_losses.saturating_add(1);
+                }
             }
             lost.extend(packet.items);
         }
