@@ -33,5 +33,5 @@ services:
       test: [CMD, serf, info]
       interval: 10s
     # Docker's 10 s would end an agent that has waited for its handlers before it could leave.
-    stop_grace_period: 20s
+    stop_grace_period: 30s
     restart: unless-stopped

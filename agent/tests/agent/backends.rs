@@ -54,7 +54,7 @@ fn a_balancer_dials_only_what_it_uses_and_never_lists_a_backend_that_it_cannot_r
     );
 
     let explained = lb.run(Which::Ours, "reachability", &["-explain"]);
-    let text = crate::support::stdout(&explained);
+    let text = stdout(&explained);
     assert!(text.contains("does not list them: far"), "{text}");
     assert!(!explained.status.success());
 
