@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::support::{Agent, Scratch, Which, concurrently, eventually, stdout};
+use crate::support::{Agent, Scratch, Which, concurrently, eventually, fresh_ip, stdout};
 
 /// Starts a daemon that only its ancestry ties to the run, and writes its id to the file `$0`.
 const DAEMON: &str =
@@ -55,10 +55,8 @@ fn a_check_ends_with_its_agent() {
     let scratch = Scratch::new("endings");
     let check = serde_json::json!({ "command": with_daemon(&scratch, "sleep 600"), "timeout": "50s", "interval": "1m" });
     let service = serde_json::json!({ "name": "web", "port": 80, "check": check });
-    let mut agent = Agent::start(Which::Ours, "a", &[]);
-    let file = scratch.write("web.json", &service.to_string());
-    let registered = agent.run(Which::Ours, "service", &["-register", &file]);
-    assert!(registered.status.success(), "{registered:?}");
+    let services = format!("-set=services={service}");
+    let mut agent = Agent::spawn(Which::Ours, fresh_ip(), "a", &[&services]);
     let daemon = line_of(&scratch.path("pid"));
     agent.process.signal("TERM");
     agent.process.exit_code();

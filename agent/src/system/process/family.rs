@@ -13,8 +13,8 @@ use tokio::task::spawn_blocking;
 
 use super::table::{self, Identity, Row};
 
-/// The variable that has a random value for each run.
-pub(super) const MARKER: &str = "SERF_RUN_ID";
+/// The variable that has a random value for each run. Those that begin with `SERF_` are a handler's input.
+pub(super) const MARKER: &str = "_SERF_RUN_ID";
 
 /// The first process of a run. Its id is also that of its session and its process group.
 #[derive(Debug, Clone, Serialize, Deserialize)]
