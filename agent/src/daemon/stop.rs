@@ -23,7 +23,7 @@ const HANDLERS_LIMIT: Duration = Duration::from_secs(1);
 const STORE_LIMIT: Duration = Duration::from_secs(2);
 
 /// More than a stop takes besides its wait for handlers.
-const OTHER_STEPS_LIMIT: Duration = Duration::from_secs(10).saturating_add(process::END_LIMIT);
+const OTHER_STEPS_LIMIT: Duration = Duration::from_secs(10);
 
 /// How many gossip intervals the stop waits for events and queries to be sent.
 const LAST_ROUNDS: u32 = 3;
@@ -139,7 +139,11 @@ impl Stop {
     async fn finish(&mut self) {
         self.started.agent.handlers.finish(HANDLERS_LIMIT).await;
         self.await_handlers().await;
-        for command in self.started.agent.handlers.running() {
+        let running = self.started.agent.handlers.running();
+        if !running.is_empty() {
+            supervisor::extend(process::END_LIMIT + OTHER_STEPS_LIMIT);
+        }
+        for command in running {
             tracing::warn!(
                 target: "agent",
                 "Ending script '{command}', which is still running (see handler_stop_timeout)"

@@ -70,11 +70,16 @@ pub(super) fn reloaded() {
 
 /// Reports that the agent is stopping, and that this may take up to `limit`, whatever the unit allows.
 pub(super) fn stopping(limit: Duration) {
-    let micros = u32::try_from(limit.as_micros()).unwrap_or(u32::MAX);
-    tell(&[
-        NotifyState::Stopping,
-        NotifyState::ExtendTimeoutUsec(micros),
-    ]);
+    tell(&[NotifyState::Stopping, extension(limit)]);
+}
+
+/// Reports that the stop may take up to `limit` from now.
+pub(super) fn extend(limit: Duration) {
+    tell(&[extension(limit)]);
+}
+
+fn extension(limit: Duration) -> NotifyState<'static> {
+    NotifyState::ExtendTimeoutUsec(u32::try_from(limit.as_micros()).unwrap_or(u32::MAX))
 }
 
 fn tell(state: &[NotifyState<'_>]) {

@@ -32,7 +32,7 @@ impl Leader {
     }
 
     fn has_marked(&self, process: Identity) -> bool {
-        process.started >= self.process.started && process.has_variable(MARKER, &self.marker)
+        process.has_variable(MARKER, &self.marker)
     }
 }
 
@@ -131,7 +131,10 @@ impl Family {
     /// Adds the new members among `rows`, and returns all that run, oldest first. In that order, a script
     /// is signalled before it can see its current command end and start the next.
     fn update(&mut self, rows: &[Row]) -> Vec<i32> {
-        let (mut members, mut others): (Vec<Row>, Vec<Row>) = rows.iter().partition(|row| {
+        // An older server may start a process with the run's environment, in its own session.
+        let began = self.leader.process.started;
+        let rows = rows.iter().filter(|row| row.process.started >= began);
+        let (mut members, mut others): (Vec<Row>, Vec<Row>) = rows.partition(|row| {
             self.members.contains(&row.process)
                 || self.sessions.contains(&row.session)
                 || (self.follows_marker && self.leader.has_marked(row.process))
