@@ -19,7 +19,7 @@ pub(crate) mod reports;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use serf_core::{Event, MemberEvent, UserEvent};
 use serf_tokio::files::Store;
@@ -77,6 +77,8 @@ pub(crate) struct Agent {
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) announcer: Arc<Announcer>,
     catalogue: Catalogue,
+    /// The TTL of its DNS answers, if it is a DNS server.
+    pub(crate) dns_ttl: OnceLock<Duration>,
     /// Beside the snapshot, or else beside the services file.
     pub(crate) store: Option<Store>,
     /// The addresses of the seeds, including those that `srv=` and `exec=` last returned.
@@ -141,6 +143,7 @@ impl Agent {
             telemetry: Arc::default(),
             announcer: Arc::new(announcer),
             catalogue,
+            dns_ttl: OnceLock::new(),
             store,
             seeds: Mutex::default(),
             lost: Mutex::new(minority::LostMembers::new(
@@ -285,7 +288,8 @@ impl Agent {
             .warning(process::health_warning())
             .warning(set_aside::warning(&self.set_aside))
             .warning(self.rotation.warning())
-            .warning(self.rollout_warning())
+            .warning(self.rollout_drain_warning())
+            .warning(self.rollout_stuck_warning())
             .warning(self.verifier.health_warning())
     }
 
@@ -314,6 +318,7 @@ impl Agent {
         readings.extend(of_health(ready, &health.reasons, &health.warnings));
         readings.extend(of_process(self.started));
         readings.extend(self.announcer.probe_metrics());
+        readings.extend(self.rollout_metrics());
         let slow = lock(&self.culprits).names(&[Cause::Slow, Cause::Stalling]);
         let mut lossy = lock(&self.culprits).names(&[Cause::Lossy]);
         lossy.extend(self.losses.members());

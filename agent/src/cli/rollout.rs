@@ -1,27 +1,24 @@
 //! `serf rollout`
 
+mod advice;
+mod follow;
 mod report;
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::command::{Failure, Run, interrupts};
+use super::command::{Failure, Run};
 use super::output::{Format, complain, say_json, say_table};
-use super::remote::{Remote, failed_unless_known, name_and_payload, tags};
+use super::remote::{Remote, failed, failed_unless_known, name_and_payload, tags};
 use super::sign::Sign;
 use crate::agent::operations::rollout::Step;
 use crate::rpc::Client;
-use crate::rpc::codec::Decode as _;
-use crate::rpc::protocol::{RolloutRecord, RolloutRequest, RolloutSummary, rollout};
+use crate::rpc::protocol::{RolloutRequest, RolloutSummary, rollout};
 use crate::security::signing::{Kind, Message};
 use crate::text::duration::GoDuration;
 use report::Report;
-
-/// How often a roll-out in which nothing changes says which hosts it waits for.
-const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Runs the handler user:NAME on the selected members in batches, a canary first, and stops at the first
 /// failure. Exits with 0 only if every member that took part has succeeded.
@@ -49,19 +46,27 @@ pub(super) struct Rollout {
     /// Usable instances that must remain, of one service or of each; repeatable
     #[arg(long, value_name = "[SERVICE=]COUNT")]
     min: Vec<String>,
+    /// Drain and judge only this service; repeatable [default: all of each host]
+    #[arg(long, value_name = "NAME")]
+    service: Vec<String>,
+    /// The step restarts the agent or reboots the host: judge each host only once it has returned
+    #[arg(long)]
+    restart: bool,
     /// Take each host out of service for its step
     #[arg(long)]
     drain: bool,
-    /// Time for requests in flight, between a drain and the step [default: 5s]
+    /// Time for requests in flight, after a drain and any cached DNS answers [default: 5s]
     #[arg(long, value_name = "DURATION")]
     grace: Option<GoDuration>,
     /// Kill a step after this time [default: each agent's handler_timeout]
     #[arg(long, value_name = "DURATION")]
     timeout: Option<GoDuration>,
-    /// How long to wait for a drain, for healthy services, for a minimum and for a silent member [default: 1m]
+    /// How long to wait for a drain, for healthy services, for a minimum, for a restart and for a silent member
+    /// [default: 1m, or 5m with -restart]
     #[arg(long, value_name = "DURATION")]
     wait: Option<GoDuration>,
-    /// Time between batches, in which finished members must stay healthy [default: 0s]
+    /// Watch each batch for this long. A finished member that goes down is unhealthy, even if it returns
+    /// [default: 0s]
     #[arg(long, value_name = "DURATION")]
     pause: Option<GoDuration>,
     /// Go on without the members that cannot take part
@@ -77,6 +82,9 @@ pub(super) struct Rollout {
     /// Show how far each member of this roll-out has come
     #[arg(long, value_name = "ID")]
     status: Option<String>,
+    /// Stop this roll-out, and kill its running steps
+    #[arg(long, value_name = "ID")]
+    stop: Option<String>,
     /// List the latest roll-outs
     #[arg(long)]
     list: bool,
@@ -107,19 +115,18 @@ impl Run for Rollout {
         let Some(action) = action else {
             return list(&client, format).await;
         };
-        let step = match new_step {
-            Some(step) => step,
+        let (step, is_signed) = match new_step {
+            Some(step) => (step, false),
             None => self.earlier_step(&client).await?,
         };
         if action == rollout::RESUME && self.sign.has_key() {
             self.confirm(&step)?;
         }
-        let mut request = self.request(action, &step);
-        if action != rollout::STATUS {
-            request.signature = self.signature(&client, &step).await?;
-        }
-        let report = Report::new(step, action, format, self.sign.has_key());
-        follow(&client, &request, report).await
+        self.check_version(&client).await?;
+        let unknown_key = || is_signed.then(|| vec!["-sign".to_owned(), "KEY".to_owned()]);
+        let sign_flags = self.sign.flags().or_else(unknown_key);
+        let report = Report::new(step.clone(), action, format, sign_flags);
+        self.follow(client, action, &step, report).await
     }
 }
 
@@ -129,10 +136,20 @@ impl Rollout {
         let usage = |text: &str| Err(Failure::Usage(text.to_owned()));
         let selects = !(self.args.is_empty() && self.node.is_empty() && self.tag.is_empty())
             || self.by.is_some();
-        match (self.list, &self.resume, &self.status, self.dry_run) {
-            (false, None, None, false) => Ok(Some(rollout::START)),
-            (false, None, None, true) => Ok(Some(rollout::CHECK)),
-            (false, Some(_), None, false) if self.sign.has_key() => {
+        let actions = [
+            (self.dry_run, Some(rollout::CHECK)),
+            (self.resume.is_some(), Some(rollout::RESUME)),
+            (self.status.is_some(), Some(rollout::STATUS)),
+            (self.stop.is_some(), Some(rollout::STOP)),
+            (self.list, None),
+        ];
+        let given = actions
+            .into_iter()
+            .filter_map(|(is_given, it)| is_given.then_some(it));
+        match Vec::from_iter(given)[..] {
+            [] => Ok(Some(rollout::START)),
+            [Some(rollout::CHECK)] => Ok(Some(rollout::CHECK)),
+            [Some(rollout::RESUME)] if self.sign.has_key() => {
                 if self.args.is_empty() || self.by.is_some() {
                     return usage(
                         "-resume with -sign needs the roll-out's name, payload, -node and -tag again, and no -by.",
@@ -140,13 +157,29 @@ impl Rollout {
                 }
                 Ok(Some(rollout::RESUME))
             }
-            _ if selects => {
-                usage("-status, -list and -resume without -sign take no name, -node, -tag or -by.")
-            }
-            (true, None, None, false) => Ok(None),
-            (false, Some(_), None, false) => Ok(Some(rollout::RESUME)),
-            (false, None, Some(_), false) => Ok(Some(rollout::STATUS)),
-            _ => usage("Only one of -dry-run, -resume, -status and -list can be given."),
+            [_] if selects => usage(
+                "-status, -stop, -list and -resume without -sign take no name, -node, -tag or -by.",
+            ),
+            [action] => Ok(action),
+            _ => usage("Only one of -dry-run, -resume, -status, -stop and -list can be given."),
+        }
+    }
+
+    /// Fails if the agent would ignore a flag. It would then restart hosts without waiting for their return.
+    async fn check_version(&self, client: &Client) -> Result<(), Failure> {
+        if !self.restart && self.service.is_empty() && self.stop.is_none() {
+            return Ok(());
+        }
+        let stats = client
+            .stats()
+            .await
+            .map_err(failed("Error starting the roll-out"))?;
+        let version = stats.get("runtime").and_then(|it| it.get("version"));
+        match version.is_some_and(|it| it == "serf-0.1.6") {
+            true => Err("Error: -restart, -service and -stop need an agent of version 0.1.7 or later, and this one runs 0.1.6"
+                .to_owned()
+                .into()),
+            false => Ok(()),
         }
     }
 
@@ -161,21 +194,30 @@ impl Rollout {
         })
     }
 
-    async fn earlier_step(&self, client: &Client) -> Result<Step, Failure> {
-        let id = self.resume.as_ref().or(self.status.as_ref());
+    /// Returns the stored step, and whether it was signed.
+    async fn earlier_step(&self, client: &Client) -> Result<(Step, bool), Failure> {
+        let id = self
+            .resume
+            .as_ref()
+            .or(self.status.as_ref())
+            .or(self.stop.as_ref());
         let id = id.cloned().unwrap_or_default();
         let known = client.rollouts().await;
         let known = known.map_err(failed_unless_known("Error listing roll-outs"))?;
-        let found = known.into_iter().find(|it| it.id == id).ok_or_else(|| {
+        let found = known.into_iter().find(|it| it.id == id);
+        // A host may still run the step of a roll-out that is no longer listed.
+        let found = found.or_else(|| self.stop.as_ref().map(|_| RolloutSummary::default()));
+        let found = found.ok_or_else(|| {
             format!("Error: unknown roll-out '{id}' (`serf rollout -list` has the ids)")
         })?;
-        Ok(Step {
+        let step = Step {
             id,
             name: found.name,
             payload: found.payload,
             nodes: found.nodes,
             tags: found.tags,
-        })
+        };
+        Ok((step, found.signed))
     }
 
     /// Fails unless the arguments describe the stored step. That comes from a cluster key, which has no signature.
@@ -221,6 +263,8 @@ impl Rollout {
             wait_ms: millis(self.wait),
             pause_ms: millis(self.pause),
             skip_unable: self.skip_unable,
+            services: self.service.clone(),
+            restart: self.restart,
         }
     }
 
@@ -234,37 +278,6 @@ impl Rollout {
         };
         let signed = self.sign.payload(client, &message).await?;
         Ok(String::from_utf8_lossy(&signed[step.payload.len()..]).into_owned())
-    }
-}
-
-async fn follow(
-    client: &Client,
-    request: &RolloutRequest,
-    mut report: Report,
-) -> Result<ExitCode, Failure> {
-    let mut interrupts = interrupts()?;
-    let records = client.rollout(request).await;
-    let mut records = records.map_err(failed_unless_known("Error starting the roll-out"))?;
-    loop {
-        let record = tokio::select! {
-            record = records.next() => record,
-            _ = interrupts.recv() => return Ok(report.end(rollout::INTERRUPTED, "no further member starts")),
-            () = tokio::time::sleep(REMINDER_INTERVAL) => {
-                report.remind();
-                continue;
-            }
-        };
-        let Some(record) = record else {
-            let summary = "the connection to the agent is lost, so no further member starts";
-            return Ok(report.end(rollout::INTERRUPTED, summary));
-        };
-        let record = RolloutRecord::decode(record)
-            .map_err(|error| format!("Error following the roll-out: {error}"))?;
-        match record.kind.as_str() {
-            rollout::DONE => return Ok(report.end(&record.result, &record.text)),
-            rollout::NOTE => report.note(&record.text),
-            _ => record.hosts.into_iter().for_each(|it| report.update(it)),
-        }
     }
 }
 

@@ -23,6 +23,18 @@ impl Sign {
         self.sign.is_some()
     }
 
+    /// Returns the flags as they were given, if there is a key.
+    pub(super) fn flags(&self) -> Option<Vec<String>> {
+        let mut flags = vec![
+            "-sign".to_owned(),
+            self.sign.as_ref()?.display().to_string(),
+        ];
+        if let Some(cluster) = &self.cluster {
+            flags.extend(["-cluster".to_owned(), cluster.clone()]);
+        }
+        Some(flags)
+    }
+
     /// Returns the payload to send, signed if a key was given.
     pub(super) async fn payload(
         &self,

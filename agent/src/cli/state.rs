@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::command::{Failure, Run};
 use super::output::{Format, complain_lines, say, say_bytes, say_json};
 use super::remote::{Remote, failed_unless_known, lag, warn_of_lag};
+use crate::cluster::catalogue::ROLLOUT_PREFIX;
 use crate::rpc::Client;
 use crate::rpc::codec::Decode;
 use crate::rpc::protocol::{StateEntry, StateRequest};
@@ -229,7 +230,9 @@ async fn export(client: &Client, request: &StateRequest) -> Result<Vec<StateEntr
             "Error: Cannot export: {lag}. `serf state -cluster` lists what it has"
         ))?;
     }
-    let entries = client.cluster_state(request).await.map_err(&failed)?;
+    let mut entries = client.cluster_state(request).await.map_err(&failed)?;
+    // An import would bring back old roll-outs, and overwrite the verdicts of current ones.
+    entries.retain(|entry| !entry.key.starts_with(ROLLOUT_PREFIX));
     let members = stats.get("serf").and_then(|it| it.get("members"));
     if entries.is_empty() && members.is_some_and(|count| count == "1") {
         Err(

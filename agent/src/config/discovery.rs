@@ -10,8 +10,6 @@ use crate::discovery::dns;
 use crate::discovery::service::{self, Origin, Service};
 use crate::discovery::template::{self, Template};
 
-const MAX_DNS_TTL: Duration = Duration::from_secs(24 * 3600);
-
 /// The validated settings for discovery.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Discovery {
@@ -52,7 +50,7 @@ impl Extensions {
             ));
         }
         let ttl = self.dns_ttl.0;
-        if ttl.subsec_nanos() > 0 || ttl > MAX_DNS_TTL {
+        if ttl.subsec_nanos() > 0 || ttl > dns::MAX_TTL {
             return Err(format!(
                 "Invalid dns_ttl: {} (expected whole seconds, up to 24h)",
                 self.dns_ttl

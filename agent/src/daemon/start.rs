@@ -155,6 +155,7 @@ async fn start_telemetry(agent: &Arc<Agent>, settings: &Settings) {
     if (pushes_metrics || settings.http_addr.is_some())
         && let Ok(states) = agent.handle.states().await
     {
+        agent.measure_rollouts(states.clone());
         let usage = StateUsage::new(states, agent.handle.name().clone(), &settings.protocol);
         agent.telemetry.watch_state(usage);
     }
@@ -192,6 +193,7 @@ async fn start_dns(settings: &dns::Settings, agent: &Agent) -> Result<(), String
     let failed = |error| format!("Error starting DNS listener: listen {addr}: {error}");
     let resolved = addresses::listener(addr).await.map_err(failed)?;
     let counters = agent.telemetry.dns();
+    agent.dns_ttl.get_or_init(|| settings.ttl);
     dns::start(resolved, settings, agent.catalogue(), node, counters)
         .await
         .map_err(failed)?;

@@ -30,7 +30,7 @@ mod selection;
 pub(crate) use filter::{EventFilter, UnknownFilter};
 pub(crate) use gate::Gate;
 pub(crate) use responders::{Responder, Responders};
-pub(crate) use runner::{Handlers, Timeouts};
+pub(crate) use runner::{Handlers, Reservation, StepRun, Timeouts};
 pub use script::{EventScript, InvalidScript};
 pub(crate) use selection::{Selection, Waiting};
 

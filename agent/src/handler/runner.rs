@@ -23,6 +23,7 @@ use crate::monitoring::telemetry::{HandlerStats, Telemetry};
 use crate::system::sync::lock;
 use crate::system::{secrets, store, tasks};
 use crate::text;
+pub(crate) use step::{Reservation, StepRun};
 
 /// How long handlers may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

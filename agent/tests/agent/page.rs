@@ -324,3 +324,20 @@ fn a_thousand_members_are_summarised() {
     browser.wait_for("$('services').getBoundingClientRect().bottom < innerHeight");
     browser.assert_fits_the_screen();
 }
+
+#[serf_test_macros::needs(browser)]
+#[test]
+fn a_rollout_is_shown_with_its_failed_host_instead_of_its_keys() {
+    let browser = Browser::start(390);
+    let agent = crate::containers::start("a", &["-event-handler=user:deploy=exit 3"]);
+    agent.run(Which::Ours, "state", &["-set=motd=hello"]);
+    let _peer = crate::containers::start("b", &[&format!("-join={}", agent.ip)]);
+    agent.run(Which::Ours, "rollout", &["-node=a", "deploy", "<i>v2</i>"]);
+    browser.open(&format!("http://{}:7374/", agent.ip));
+    browser.shows("rollouts", "deploy <i>v2</i>");
+    browser.shows("rollouts", "a failed: exit status 3");
+    browser.shows("keys", "motd");
+    let has_keys = "return document.body.innerText.includes('serf/rollout')";
+    assert_eq!(browser.run(has_keys), false);
+    browser.assert_fits_the_screen();
+}

@@ -1,5 +1,8 @@
 //! Staged roll-outs with real agents, under failures, crashes and interruptions.
 
+mod judging;
+mod restarts;
+
 use std::fs;
 use std::net::Ipv4Addr;
 

@@ -3,6 +3,8 @@
 //! The agent sends its version in a query, in rounds. An agent responds once its catalogue has that
 //! version and its templates are up to date, or shortly before the round ends. Embedded nodes only
 //! acknowledge the query, and agents that do not know it are not asked.
+//!
+//! The response of a DNS server also has its TTL, for which resolvers may go on using its earlier answers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,6 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use super::audience::Audience;
 use crate::agent::Agent;
 use crate::cluster::catalogue::RECORD_PREFIX;
+use crate::discovery::dns::MAX_TTL;
 use crate::rpc::protocol::DrainResponse;
 use crate::system::tasks;
 use crate::text::list;
@@ -48,6 +51,9 @@ struct Version {
     incarnation: u32,
     /// `None` if its records are not replicated to this node.
     records: Option<u64>,
+    /// Whether the sender reads a TTL in the response. Releases before 0.1.7 do not.
+    #[serde(default)]
+    reads_ttl: bool,
 }
 
 impl Version {
@@ -61,6 +67,7 @@ impl Version {
         Ok(Self {
             incarnation: member.incarnation(),
             records: replicated.then_some(newest.unwrap_or(0)),
+            reads_ttl: true,
         })
     }
 }
@@ -70,7 +77,16 @@ enum Progress {
     /// It has acknowledged this many rounds, and responded to none.
     Acknowledged(u8),
     Behind,
-    Applied,
+    /// With the TTL of its DNS answers.
+    Applied(Duration),
+}
+
+/// The result of a wait.
+#[derive(Debug, Default)]
+pub(in crate::agent) struct Applied {
+    pub(in crate::agent) response: DrainResponse,
+    /// The longest TTL of the members' DNS answers.
+    pub(in crate::agent) dns_ttl: Duration,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -86,7 +102,7 @@ pub(in crate::agent) async fn wait(
     handle: &Handle,
     round: Duration,
     limit: Duration,
-) -> Result<DrainResponse, WaitError> {
+) -> Result<Applied, WaitError> {
     let deadline = Instant::now() + limit;
     let mut round_end = Instant::now();
     let mut progress = BTreeMap::new();
@@ -95,6 +111,7 @@ pub(in crate::agent) async fn wait(
         let mut unsupported = Vec::new();
         let mut failed = Vec::new();
         let mut members = 0;
+        let mut dns_ttl = Duration::ZERO;
         let known = handle.members().await.map_err(CallError::from)?;
         let audience = Audience::of(&known, handle.name(), SINCE);
         for name in &audience.others {
@@ -103,7 +120,10 @@ pub(in crate::agent) async fn wait(
         for member in known {
             let name = member.name().clone();
             match (member.status(), progress.get(&name)) {
-                (Status::Alive, Some(Progress::Applied)) => members += 1,
+                (Status::Alive, Some(Progress::Applied(ttl))) => {
+                    members += 1;
+                    dns_ttl = dns_ttl.max(*ttl);
+                }
                 (Status::Alive, Some(Progress::Acknowledged(SILENT_ROUNDS..))) => {
                     unsupported.push(name)
                 }
@@ -113,7 +133,9 @@ pub(in crate::agent) async fn wait(
                         .or_insert(Progress::Acknowledged(0));
                     pending.push(name);
                 }
-                (Status::Failed, Some(it)) if *it != Progress::Applied => failed.push(name),
+                (Status::Failed, Some(it)) if !matches!(it, Progress::Applied(_)) => {
+                    failed.push(name)
+                }
                 _ => {}
             }
         }
@@ -123,7 +145,8 @@ pub(in crate::agent) async fn wait(
             let warnings = groups
                 .map(|(names, why)| format!("Warning: these members {why}: {}", list(&names)))
                 .collect();
-            return Ok(DrainResponse { members, warnings });
+            let response = DrainResponse { members, warnings };
+            return Ok(Applied { response, dns_ttl });
         }
         sleep_until(round_end).await;
         if Instant::now() >= deadline {
@@ -175,8 +198,10 @@ async fn ask(
                     *rounds = rounds.saturating_add(1);
                 }
             }
-            Answer::Response { from, payload } if *payload == *APPLIED => {
-                progress.insert(from, Progress::Applied);
+            Answer::Response { from, payload } if payload.starts_with(APPLIED) => {
+                let seconds = String::from_utf8_lossy(&payload[APPLIED.len()..]);
+                let ttl = Duration::from_secs(seconds.trim().parse().unwrap_or(0));
+                progress.insert(from, Progress::Applied(ttl.min(MAX_TTL)));
             }
             Answer::Response { from, payload } if *payload == *BEHIND => {
                 progress.insert(from, Progress::Behind);
@@ -193,17 +218,24 @@ pub(in crate::agent) fn respond(agent: Arc<Agent>, query: Query) {
     tasks::spawn(async move {
         let delay = (query.timeout / 2).min(MAX_RESPONSE_DELAY);
         let permit = RESPONDERS.try_acquire();
-        let applied =
-            permit.is_ok() && timeout(delay, catch_up(&agent, &query)).await == Ok(Some(()));
+        let applied = match permit.is_ok() {
+            true => timeout(delay, catch_up(&agent, &query)).await,
+            false => Ok(None),
+        };
+        let response = match (applied, agent.dns_ttl.get()) {
+            (Ok(Some(wanted)), Some(ttl)) if wanted.reads_ttl => {
+                [APPLIED, format!(" {}", ttl.as_secs()).as_bytes()].concat()
+            }
+            (Ok(Some(_)), _) => APPLIED.to_vec(),
+            _ => BEHIND.to_vec(),
+        };
         // Fails only if the requester has stopped waiting.
-        let _ = agent
-            .handle
-            .respond(query.key, if applied { APPLIED } else { BEHIND })
-            .await;
+        let _ = agent.handle.respond(query.key, &response).await;
     });
 }
 
-async fn catch_up(agent: &Agent, query: &Query) -> Option<()> {
+/// Returns the version that the query asks for, once this agent has applied it.
+async fn catch_up(agent: &Agent, query: &Query) -> Option<Version> {
     let wanted: Version = serde_json::from_slice(&query.payload).ok()?;
     loop {
         let mut members = agent.handle.members().await.ok()?.into_iter();
@@ -214,7 +246,7 @@ async fn catch_up(agent: &Agent, query: &Query) -> Option<()> {
                 .records
                 .is_none_or(|it| wanted.records.is_none_or(|wanted| it >= wanted))
         {
-            return agent.catalogue.applied().await.ok();
+            return agent.catalogue.applied().await.ok().map(|()| wanted);
         }
         sleep(POLL_INTERVAL).await;
     }

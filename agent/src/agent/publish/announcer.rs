@@ -11,10 +11,10 @@ use serf_tokio::files::{FileError, save_tags};
 use serf_tokio::{CallError, Handle};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use crate::agent::operations::applied::{self, WaitError};
-use crate::cluster::catalogue::{Instance, RECORD_PREFIX, State};
+use crate::agent::operations::applied::{self, Applied, WaitError};
+use crate::cluster::catalogue::{Instance, RECORD_PREFIX, State, take_instances};
 use crate::config::Settings;
 use crate::discovery::service::{
     self, Announcement, ENTRY_OVERHEAD_BYTES, Service, ServiceError, Services, WHOLE_HOST,
@@ -229,29 +229,65 @@ impl Announcer {
         reason: Option<&str>,
     ) -> Result<(), ServiceError> {
         self.services.set_drain(name, reason)?;
-        let word = if reason.is_some() {
-            "out of"
-        } else {
-            "back in"
-        };
-        match name {
-            WHOLE_HOST => tracing::info!(target: "agent", "This host is taken {word} service"),
-            _ => tracing::info!(target: "agent", "Service '{name}' is taken {word} service"),
-        }
+        log_drain(name, reason.is_some());
         self.sync().await
+    }
+
+    /// As [`Services::replace_drain`], with a line in the log. [`sync_or_log`](Self::sync_or_log) publishes it.
+    pub(in crate::agent) fn replace_drain(
+        &self,
+        drain: (&str, &str),
+        seen: Option<&str>,
+        reason: Option<&str>,
+    ) {
+        if self.services.replace_drain(drain, seen, reason) && seen.is_some() != reason.is_some() {
+            log_drain(drain.0, reason.is_some());
+        }
+    }
+
+    /// Returns the id and the service of each instance, including those that the operator announces as tags.
+    pub(in crate::agent) async fn offered(&self) -> Vec<(String, String)> {
+        let tagged = take_instances(&mut self.own_tags().await, []);
+        let all = self.instances().into_iter().chain(tagged);
+        all.map(|it| (it.id, it.service)).collect()
     }
 
     /// Waits until every live member has applied what this agent has published. A `limit` of zero
     /// does not wait.
-    pub(crate) async fn wait_until_applied(
+    pub(in crate::agent) async fn wait_until_applied(
         &self,
         limit: Duration,
-    ) -> Result<DrainResponse, WaitError> {
+    ) -> Result<Applied, WaitError> {
         if limit.is_zero() {
-            return Ok(DrainResponse::default());
+            return Ok(Applied::default());
         }
         let round = (4 * self.probe_timeout).max(Duration::from_secs(2));
         applied::wait(&self.handle, round, limit).await
+    }
+
+    /// Waits until an operator's drain, or its end, is applied. A drain then waits for cached DNS answers, or has a
+    /// warning if they outlast the `limit`.
+    pub(crate) async fn wait_for_drain(
+        &self,
+        is_out: bool,
+        limit: Duration,
+    ) -> Result<DrainResponse, WaitError> {
+        let began = Instant::now();
+        let Applied {
+            mut response,
+            dns_ttl,
+        } = self.wait_until_applied(limit).await?;
+        if !is_out || dns_ttl.is_zero() {
+            return Ok(response);
+        }
+        if began.elapsed() + dns_ttl <= limit {
+            sleep(dns_ttl).await;
+        } else {
+            response.warnings.push(format!(
+                "Warning: resolvers may use cached DNS answers for another {dns_ttl:?} (dns_ttl), which exceeds the timeout"
+            ));
+        }
+        Ok(response)
     }
 
     /// Reports success, or a failure with its reason, to the TTL checks of an instance. Returns whether that
@@ -294,7 +330,8 @@ impl Announcer {
         saved
     }
 
-    async fn sync_or_log(&self) {
+    /// Publishes and saves the services. A change that cannot be saved is in effect all the same.
+    pub(in crate::agent) async fn sync_or_log(&self) {
         if let Err(error) = self.sync().await {
             tracing::error!(target: "agent", "Failed to update services: {error}");
         }
@@ -348,6 +385,14 @@ impl Announcer {
             }
         }
         Ok(())
+    }
+}
+
+fn log_drain(name: &str, is_out: bool) {
+    let word = if is_out { "out of" } else { "back in" };
+    match name {
+        WHOLE_HOST => tracing::info!(target: "agent", "This host is taken {word} service"),
+        _ => tracing::info!(target: "agent", "Service '{name}' is taken {word} service"),
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use super::advice::{self, is_active};
 use crate::agent::operations::rollout::Step;
 use crate::cli::output::{Format, complain, say, say_json};
 use crate::rpc::protocol::{RolloutHost, rollout};
@@ -19,7 +20,8 @@ pub(super) struct Report {
     step: Step,
     action: &'static str,
     format: Format,
-    is_signed: bool,
+    /// The flags with which a resumed roll-out has to be signed, if it has to.
+    sign_flags: Option<Vec<String>>,
     /// The hosts in the order of the plan, and when each reached its state.
     hosts: Vec<(RolloutHost, Instant)>,
     indices: BTreeMap<String, usize>,
@@ -30,13 +32,13 @@ impl Report {
         step: Step,
         action: &'static str,
         format: Format,
-        is_signed: bool,
+        sign_flags: Option<Vec<String>>,
     ) -> Self {
         Self {
             step,
             action,
             format,
-            is_signed,
+            sign_flags,
             hosts: Vec::new(),
             indices: BTreeMap::new(),
         }
@@ -58,19 +60,21 @@ impl Report {
         }
         let (known, since) = &mut self.hosts[index];
         let is_news = (&known.state, &known.detail) != (&host.state, &host.detail);
+        let is_repeated = known.detail == host.detail && is_active(&host);
         if known.state != host.state {
             *since = Instant::now();
         }
         *known = host;
         let host = &self.hosts[index].0;
         let lists_all = matches!(self.action, rollout::CHECK | rollout::STATUS);
-        let is_routine = host.state == "waiting" && index == next;
+        let is_routine = host.state == "waiting" && host.detail.is_empty() && index == next;
         if is_news && (lists_all || !is_routine) {
-            self.show(host);
+            self.show(host, is_repeated);
         }
     }
 
-    fn show(&self, host: &RolloutHost) {
+    /// Prints a host, without its detail if that `is_repeated`.
+    fn show(&self, host: &RolloutHost, is_repeated: bool) {
         let state = match host.state.as_str() {
             "excluded" => "cannot take part",
             "waiting" if self.action == rollout::CHECK => "can take part",
@@ -81,13 +85,13 @@ impl Report {
             let seconds = host.duration_ms as f64 / 1000.0;
             line += &format!(" in {seconds:.1}s");
         }
-        if !host.detail.is_empty() {
+        if !host.detail.is_empty() && !is_repeated {
             line += &format!(": {}", host.detail);
         }
         self.note(&line);
         let lines = Vec::from_iter(host.output.lines());
         let shown = match host.state.as_str() {
-            "checking" => 0,
+            "running" | "checking" => 0,
             "succeeded" => LINES_OF_SUCCESS.min(lines.len()),
             _ => lines.len(),
         };
@@ -109,14 +113,12 @@ impl Report {
         }
     }
 
-    fn names(&self, test: impl Fn(&RolloutHost) -> bool) -> Vec<&str> {
-        let hosts = self.hosts.iter().map(|(host, _)| host);
-        let hosts = hosts.filter(|host| test(host));
-        hosts.map(|host| host.name.as_str()).collect()
+    pub(super) fn hosts(&self) -> Vec<&RolloutHost> {
+        self.hosts.iter().map(|(host, _)| host).collect()
     }
 
     /// Prints the result, and what an operator has to know or do next.
-    pub(super) fn end(&self, result: &str, summary: &str) -> ExitCode {
+    pub(super) fn end(&self, result: &str, summary: &str, missed: &[String]) -> ExitCode {
         let Step {
             id, name, payload, ..
         } = &self.step;
@@ -125,68 +127,25 @@ impl Report {
             rollout::CHECKED => self.note(summary),
             _ => self.note(&format!("Roll-out {id} {result}: {summary}")),
         }
-        self.advise(result);
+        let hosts = self.hosts();
+        advice::warnings(&hosts)
+            .iter()
+            .for_each(|line| self.note(line));
+        let sign_flags = self.sign_flags.as_deref();
+        if let Some(line) = advice::continuation(&self.step, sign_flags, (result, summary), &hosts)
+        {
+            self.note(&line);
+        }
         if self.format == Format::Json {
-            let hosts = Vec::from_iter(self.hosts.iter().map(|(host, _)| host));
             say_json(&json!({
                 "id": id, "name": name, "payload": payload, "result": result, "summary": summary, "hosts": hosts,
+                "missed": missed,
             }));
         }
         match result {
             rollout::SUCCEEDED | rollout::CHECKED => ExitCode::SUCCESS,
+            rollout::STOPPED if self.action == rollout::STOP => ExitCode::SUCCESS,
             _ => ExitCode::FAILURE,
         }
     }
-
-    fn advise(&self, result: &str) {
-        let warn = |text: &str, test: fn(&RolloutHost) -> bool| {
-            let names = self.names(test);
-            if !names.is_empty() {
-                self.note(&format!("{text}: {}", list(&names)));
-            }
-        };
-        warn(
-            "These finish their turn on their own, and end their drain if it succeeds",
-            is_active,
-        );
-        warn(
-            "These stay drained until a roll-out succeeds there, or until `serf service -in-all`",
-            |host| host.drained && !is_active(host) && host.state != "unreachable",
-        );
-        warn("These do not answer, and may be drained", |host| {
-            host.state == "unreachable"
-        });
-        let has_stopped = matches!(
-            result,
-            rollout::FAILED | rollout::BLOCKED | rollout::INTERRUPTED
-        );
-        let open = self.names(|host| {
-            is_active(host) || matches!(&*host.state, "waiting" | "skipped" | "unreachable")
-        });
-        if has_stopped && !open.is_empty() {
-            // A resumed roll-out tries skipped hosts again. Hosts in the following states may have run the step.
-            let lasting = self.names(|it| {
-                matches!(
-                    &*it.state,
-                    "failed" | "unhealthy" | "restarted" | "unreachable"
-                )
-            });
-            let despite = match lasting.len() {
-                0 => String::new(),
-                count => format!(" -stop-after {}", count + 1),
-            };
-            let again = match self.is_signed {
-                true => ", with the same -sign, -cluster, -node, -tag, name and payload",
-                false => "",
-            };
-            let id = &self.step.id;
-            self.note(&format!(
-                "To continue, on any member: serf rollout -resume {id}{despite}{again}"
-            ));
-        }
-    }
-}
-
-fn is_active(host: &RolloutHost) -> bool {
-    matches!(host.state.as_str(), "preparing" | "running" | "checking")
 }

@@ -55,6 +55,9 @@ const MAX_WAITING: usize = 1024;
 /// The pause after a socket error, such as a lack of file descriptors.
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
 
+/// The limit of [`Settings::ttl`].
+pub(crate) const MAX_TTL: Duration = Duration::from_secs(24 * 3600);
+
 /// The validated settings of the server.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Settings {

@@ -6,10 +6,15 @@ use serde::{Deserialize, Serialize};
 use serf_core::Tags;
 use serf_core::tags::encode;
 
+use super::registry::Drained;
 use crate::cluster::catalogue::{Instance, State, take_instances};
 
 /// In place of an id: all present and future instances of the agent.
 pub(crate) const WHOLE_HOST: &str = "*";
+
+/// Starts the reason of each drain that a roll-out has made. Any other drain is an operator's, so this is
+/// nothing that a person would write.
+pub(crate) const ROLLOUT_DRAIN: &str = "[serf:rollout] ";
 
 /// Twice the instances that an agent can have.
 const MAX_DRAINS: usize = 2048;
@@ -102,6 +107,19 @@ impl Drains {
         self.0.len() < count
     }
 
+    pub(super) fn remove_those_of_rollouts(&mut self) {
+        self.0.retain(|_, it| !it.reason.starts_with(ROLLOUT_DRAIN));
+    }
+
+    pub(super) fn list(&self) -> Vec<Drained> {
+        let drained = |(id, drain): (&String, &Drain)| Drained {
+            id: id.clone(),
+            service: drain.service.clone(),
+            reason: drain.reason.clone(),
+        };
+        self.0.iter().map(drained).collect()
+    }
+
     pub(super) fn covers_host(&self) -> bool {
         self.0.contains_key(WHOLE_HOST)
     }
@@ -119,11 +137,23 @@ impl Drains {
         }
     }
 
-    /// Returns the operator's tags, with the services among them out if the host is drained.
+    /// Returns the operator's tags, with the services among them out if the host is drained, or if a roll-out has
+    /// drained them.
     pub(super) fn apply_to_tags(&self, tags: &Tags) -> Tags {
         let mut others = tags.clone();
         if !self.covers_host() {
-            return others;
+            for (key, value) in &mut others {
+                if let Some(instance) = Instance::from_tag(key, value)
+                    && (self.reason(&instance.id)).is_some_and(|it| it.starts_with(ROLLOUT_DRAIN))
+                {
+                    *value = self.apply(instance).tag().1;
+                }
+            }
+            return if encode(&others).is_ok() {
+                others
+            } else {
+                tags.clone()
+            };
         }
         let services = take_instances(&mut others, []);
         let mut all = others.clone();

@@ -35,6 +35,9 @@ pub(super) struct Health {
     pub(super) updated: Instant,
     /// When its last result was obtained, if that was a success. For a probe, this is when it began.
     pub(super) passed: Option<Instant>,
+    /// When it last had a bad result, and when it last began to fail.
+    pub(super) failed: Option<Instant>,
+    pub(super) fell: Option<Instant>,
     /// Consecutive results that contradict the verdict.
     streak: u32,
     last_fall: Option<Instant>,
@@ -56,6 +59,8 @@ impl Health {
             since: now,
             updated: now,
             passed: None,
+            failed: None,
+            fell: None,
             streak: 0,
             last_fall: None,
             reason_at: now,
@@ -73,7 +78,11 @@ impl Health {
             self.streak = 0;
             self.since = now;
         }
+        if failure.is_some() {
+            self.failed = Some(now);
+        }
         if flips && failure.is_some() {
+            self.fell = Some(now);
             self.hold = match self.last_fall.replace(now) {
                 Some(at) if now - at < FALL_MEMORY => {
                     (self.hold * 2).clamp(FIRST_HOLD, LONGEST_HOLD)
@@ -113,6 +122,11 @@ impl Health {
         };
         let regular = self.updated + period;
         limit.map_or(regular, |limit| regular.min(self.since + limit))
+    }
+
+    /// Returns whether it has had a result since `time`, and that result agrees with its verdict.
+    pub(super) fn is_settled_since(&self, time: Instant) -> bool {
+        !self.pending && self.updated >= time && self.streak == 0
     }
 
     /// Forgets past falls.

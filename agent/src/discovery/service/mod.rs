@@ -22,6 +22,6 @@ mod tls;
 
 pub(crate) use announcement::{Announcement, ENTRY_OVERHEAD_BYTES, check_capacity, widest_tags};
 pub(crate) use definition::{Definition, Origin, Service, normalize, parse, validate};
-pub(crate) use drains::WHOLE_HOST;
+pub(crate) use drains::{ROLLOUT_DRAIN, WHOLE_HOST};
 pub(crate) use error::ServiceError;
-pub(crate) use registry::Services;
+pub(crate) use registry::{Drained, Evidence, Services};

@@ -23,6 +23,7 @@ use crate::cluster::catalogue::Instance;
 use crate::monitoring::telemetry::{self, Reading};
 use crate::system::sync::lock;
 use crate::system::tasks;
+pub(crate) use proof::{Drained, Evidence};
 
 /// How long the agent's start waits for first results. A slower check continues in the background.
 const STARTUP_WAIT: Duration = Duration::from_secs(5);
@@ -182,6 +183,9 @@ impl Services {
         let chosen: Vec<_> = chosen.chain(host.then_some((name, name))).collect();
         if reason.is_none() && !host && drains.covers_host() {
             return Err(ServiceError::HostDrained);
+        }
+        if reason.is_none() && host {
+            drains.remove_those_of_rollouts();
         }
         let lifted = reason.is_none() && drains.remove(name, by_service);
         if chosen.is_empty() && !lifted {

@@ -32,6 +32,10 @@ pub(super) fn help(name: &str) -> &'static str {
         "template_failing" => "Whether a template is failing (1) or its file is up to date (0).",
         "service_check" => "Duration of the health checks of an instance of this agent.",
         "service_check_failures" => "Failed health checks of an instance of this agent.",
+        "rollout_failed" => "Whether the latest roll-out of a handler has failed on a host (1).",
+        "rollout_stuck" => {
+            "Whether the latest roll-out of a handler is blocked, is interrupted or has a stuck host (1)."
+        }
         "root_info" => {
             "Always 1, with the member that broadcasts a large cluster's updates as a label."
         }

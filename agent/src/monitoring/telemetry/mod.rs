@@ -26,7 +26,7 @@ pub(crate) use handlers::{HandlerStats, of_handler};
 pub(crate) use prometheus::render;
 pub(crate) use services::{ProbeStats, of_catalogue, of_probes, of_services};
 pub(crate) use sink::{Sinks, push};
-pub(crate) use status::{StateUsage, of_health, of_process};
+pub(crate) use status::{StateUsage, of_health, of_process, of_rollout};
 
 /// How many remote names, such as those of events, get a series of their own.
 const MAX_NAMES: usize = 512;

@@ -22,6 +22,15 @@ pub(crate) fn of_process(started: SystemTime) -> [Reading; 2] {
     ]
 }
 
+/// Returns the state of the latest roll-out of a handler.
+pub(crate) fn of_rollout(handler: &str, has_failed: bool, is_stuck: bool) -> [Reading; 2] {
+    let label = Some(("handler", handler));
+    [
+        gauge("rollout_failed", label, has_failed),
+        gauge("rollout_stuck", label, is_stuck),
+    ]
+}
+
 /// Returns the root of a large cluster, or the reason why it has none.
 pub(super) fn of_dissemination(dissemination: &Dissemination) -> Option<Reading> {
     match dissemination {
@@ -74,6 +83,7 @@ const WARNINGS: &[&str] = &[
     "old-key",
     "partial-partition",
     "rollout-drain",
+    "rollout-stuck",
     "set-aside",
     "slow-members",
     "snapshot",

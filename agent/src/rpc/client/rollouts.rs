@@ -7,7 +7,7 @@ use super::*;
 const RECORDS_KEPT: usize = 1 << 16;
 
 impl Client {
-    /// Starts, checks, resumes or inspects a roll-out. Each record is a [`RolloutRecord`](msg::RolloutRecord),
+    /// Starts, checks, resumes, stops or inspects a roll-out. Each record is a [`RolloutRecord`](msg::RolloutRecord),
     /// and the last one has the result. Stopping the subscription, or disconnecting, interrupts the roll-out.
     ///
     /// # Errors

@@ -86,7 +86,7 @@ pub const QUEUE: &str = "queue";
 pub const SCENARIO: &str = "scenario";
 /// Says which paths between members are broken. Not supported by HashiCorp's agents.
 pub const REACHABILITY: &str = "reachability";
-/// Starts, checks, resumes or inspects a staged roll-out. Not supported by HashiCorp's agents.
+/// Starts, checks, resumes, stops or inspects a staged roll-out. Not supported by HashiCorp's agents.
 pub const ROLLOUT: &str = "rollout";
 /// Lists the latest roll-outs. Not supported by HashiCorp's agents.
 pub const ROLLOUTS: &str = "rollouts";

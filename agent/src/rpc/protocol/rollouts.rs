@@ -14,11 +14,16 @@ pub mod rollout {
     pub const RESUME: &str = "resume";
     /// Action: asks each host how far it has come.
     pub const STATUS: &str = "status";
+    /// Action: starts no further host, and ends the turns that are in progress.
+    pub const STOP: &str = "stop";
 
     /// Record: hosts whose state has changed.
     pub const HOSTS: &str = "hosts";
     /// Record: a sentence about the progress.
     pub const NOTE: &str = "note";
+    /// Record: a note that the step will now restart the agent which the client talks to. The client should then
+    /// connect again and resume the roll-out.
+    pub const RESTARTING: &str = "restarting";
     /// Record: the last one, with the result.
     pub const DONE: &str = "done";
 
@@ -32,6 +37,8 @@ pub mod rollout {
     pub const BLOCKED: &str = "blocked";
     /// Result: its client or its coordinator has gone.
     pub const INTERRUPTED: &str = "interrupted";
+    /// Result: an operator has stopped it.
+    pub const STOPPED: &str = "stopped";
     /// Result: the request has started no step.
     pub const REFUSED: &str = "refused";
     /// Result: a check has found no obstacle.
@@ -74,10 +81,14 @@ records! {
         "TimeoutMillis" => timeout_ms: Option<u64>,
         /// Milliseconds to wait for a drain, for health, for a minimum and for a silent host.
         "WaitMillis" => wait_ms: Option<u64>,
-        /// Milliseconds between batches.
+        /// Milliseconds for which each batch is watched.
         "PauseMillis" => pause_ms: Option<u64>,
         /// Whether to go on without the members that cannot take part.
         "SkipUnable" => skip_unable: bool,
+        /// The services that are drained and judged; none means all. Agents before 0.1.7 ignore it.
+        "Services" => services: Vec<String>,
+        /// Whether the step restarts the agent or reboots the host. Agents before 0.1.7 ignore it.
+        "Restart" => restart: bool,
     }
 
     /// Record of `rollout`.
@@ -91,6 +102,8 @@ records! {
         "Text" => text: String,
         /// In the last record, one of the results of [`rollout`].
         "Result" => result: String,
+        /// In the last record, the members that match the filters and are not among the hosts.
+        "Missed" => missed: Vec<String>,
     }
 
     /// One host of a roll-out.
@@ -147,5 +160,7 @@ records! {
         "Result" => result: String,
         /// A sentence about the result.
         "Summary" => summary: String,
+        /// Whether it was started with a signature. Agents before 0.1.7 do not record that.
+        "Signed" => signed: bool,
     }
 }

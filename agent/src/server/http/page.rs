@@ -14,6 +14,7 @@ const PAGE: &str = concat!(
     include_str!("page/members.js"),
     include_str!("page/map.js"),
     include_str!("page/services.js"),
+    include_str!("page/rollouts.js"),
     include_str!("page/activity.js"),
     include_str!("page/network.js"),
     include_str!("page/agent.js"),

@@ -15,6 +15,7 @@ use super::params::Params;
 use super::roster::{Entry, Roster, timestamp};
 use crate::agent::health::conditions;
 use crate::agent::operations::diagnosis::Observer;
+use crate::agent::operations::rollout;
 use crate::agent::publish::state::Wanted;
 use crate::cluster::catalogue::{Host, Snapshot, Trust, Usage, verified};
 use crate::cluster::distance::DistanceCache;
@@ -274,6 +275,19 @@ pub(super) async fn bans(bans: &Bans) -> Reply {
     let banned = bans.banned().await.into_iter();
     let banned = banned.map(|(name, time)| json!({ "name": name, "since": timestamp(time) }));
     json(StatusCode::OK, &banned.collect::<Vec<_>>())
+}
+
+/// Returns the latest roll-outs, newest first.
+pub(super) async fn rollouts(
+    roster: &Roster,
+    node: &Handle,
+    query: Option<&str>,
+) -> Result<Reply, Refusal> {
+    Params::parse(query, &[])?;
+    let snapshot = trusted(roster).await?;
+    let states = node.states().await.map_err(Refusal::unavailable)?;
+    let overviews = rollout::overviews(&states.cluster(), Some(&snapshot.directory));
+    Ok(json(StatusCode::OK, &overviews))
 }
 
 fn has_tags(tags: &Tags, params: &Params) -> bool {

@@ -32,7 +32,7 @@ pub(super) struct Server {
 pub(super) const REACHABILITY: &str = "/v1/reachability";
 
 /// The paths that take GET.
-const READ: [&str; 15] = [
+const READ: [&str; 16] = [
     "/",
     "/metrics",
     "/healthz",
@@ -47,6 +47,7 @@ const READ: [&str; 15] = [
     REACHABILITY,
     "/v1/activity",
     "/v1/bans",
+    "/v1/rollouts",
     "/v1/changes",
 ];
 
@@ -153,6 +154,7 @@ async fn route(
         REACHABILITY => read::reachability(&backend.paths, query).await?,
         "/v1/activity" => server.activity.reply(),
         "/v1/bans" => read::bans(&backend.bans).await,
+        "/v1/rollouts" => read::rollouts(roster, node, query).await?,
         "/v1/changes" => return follow::changes(&server.feed, &limits.followers, method),
         "/v1/states/changes" => return watch::states(node, &limits.followers, method, query).await,
         "/v1/query" => return send::query(backend, client, &limits.queries, request).await,

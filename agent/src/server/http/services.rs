@@ -83,7 +83,7 @@ pub(super) async fn change(
             if let Some(wait) = wait {
                 let late = |error| Refusal(StatusCode::GATEWAY_TIMEOUT, format!("{error}"));
                 return Ok(json!(
-                    announcer.wait_until_applied(wait).await.map_err(late)?
+                    announcer.wait_for_drain(out, wait).await.map_err(late)?
                 ));
             }
         }

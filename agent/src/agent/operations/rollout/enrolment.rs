@@ -1,33 +1,24 @@
 //! All that precedes the first batch: the plan, the checks, and the enrolment of every host.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
-use std::time::Duration;
 
 use jiff::Timestamp;
-use serf_core::Member;
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 
 use super::coordinator::Coordinator;
-use super::messages::{Call, Purpose, Reply, Stage, Status};
+use super::messages::{Call, Purpose, Stage};
 use super::plan::{Options, Plan};
-use super::progress::{Progress, tally};
+use super::progress::{Outcome, Progress};
 use super::registry::Header;
 use super::schedule::Host;
-use super::view;
+use super::tally::{Tally, apply_verdicts};
 use crate::agent::Agent;
-use crate::agent::operations::requests::takes_requests;
 use crate::rpc::protocol::{RolloutRecord, RolloutRequest, rollout};
 use crate::system::sync::lock;
 use crate::text;
 use crate::text::list;
-
-/// How long a host has for its reply, which may wait for its disk.
-const ENROL_TIME: Duration = Duration::from_secs(10);
-
-/// The requests in flight, when all hosts are asked.
-const MAX_IN_FLIGHT: usize = 128;
 
 impl Agent {
     /// Carries out a client's request, and reports to `records`. Closing that interrupts the roll-out.
@@ -36,27 +27,26 @@ impl Agent {
         request: RolloutRequest,
         records: mpsc::Sender<RolloutRecord>,
     ) {
-        let mut progress = Progress::new(records);
+        let mut progress = Progress::new(Some(records));
         let ended = match request.action.as_str() {
             rollout::START => self.attempt(&request, Purpose::Start, &mut progress).await,
             rollout::CHECK => self.attempt(&request, Purpose::Check, &mut progress).await,
             rollout::RESUME => self.attempt(&request, Purpose::Resume, &mut progress).await,
             rollout::STATUS => self.inspect(&request.id, &mut progress).await,
+            rollout::STOP => self.stop_rollout(&request.id, &mut progress).await,
             other => Err(format!("unknown action '{other}'")),
         };
-        match ended {
-            Ok((result, summary)) => progress.end(&result, summary).await,
-            Err(why) => progress.end(rollout::REFUSED, why).await,
-        }
+        let refused = |why| Outcome::new(rollout::REFUSED, why);
+        progress.end(ended.unwrap_or_else(refused)).await;
     }
 
-    /// Returns the result and its summary, or why no step was started.
+    /// Returns the outcome, or why no step was started.
     async fn attempt(
         self: &Arc<Self>,
         request: &RolloutRequest,
         purpose: Purpose,
         progress: &mut Progress,
-    ) -> Result<(String, String), String> {
+    ) -> Result<Outcome, String> {
         let (mut header, mut plan) = self.prepare(request, purpose).await?;
         let _claim = Claim::new(self, &header.id)?;
         let attempt = fastrand::u64(..);
@@ -65,15 +55,20 @@ impl Agent {
             signature: request.signature.clone(),
             attempt,
             purpose,
+            terms: plan.terms.clone(),
         };
-        let hosts = self.survey_hosts(&plan, call).await?;
+        let mut hosts = self.survey_hosts(&plan, call).await?;
+        self.review_legacy_hosts(&mut hosts, &plan).await?;
+        apply_verdicts(&mut hosts, &header.verdicts());
         progress.hosts(&hosts).await;
         let is_able = |host: &&Host| !host.is_unable;
         let (able, unable): (Vec<_>, Vec<_>) = hosts.iter().partition(is_able);
         let mut ready = check_hosts(&able, &unable, request.skip_unable);
         if purpose == Purpose::Check {
+            ready?;
             let summary = format!("{} can take part", text::count(able.len(), "member"));
-            return ready.map(|()| (rollout::CHECKED.to_owned(), summary));
+            let outcome = Outcome::new(rollout::CHECKED, summary);
+            return Ok(self.with_missed(outcome, &plan, &hosts).await);
         }
         if ready.is_ok() && purpose == Purpose::Start {
             let able = BTreeSet::from_iter(able.iter().map(|host| &host.name));
@@ -81,6 +76,8 @@ impl Agent {
             ready = self.publish_plan(&mut header, &plan).await;
         }
         if ready.is_ok() {
+            header.tally = Some(Tally::of(&hosts));
+            header.summary.clear();
             ready = self.publish_header(&header).await;
         }
         let mut coordinator = Coordinator::new(Arc::clone(self), header, plan, hosts, attempt);
@@ -101,105 +98,78 @@ impl Agent {
         if self.catch_up().settled().await.is_behind() {
             return Err("this agent has not joined its cluster yet".to_owned());
         }
+        if self.is_stopping() {
+            return Err("this agent is stopping".to_owned());
+        }
+        let now = Timestamp::now().as_millisecond();
         let known = self.find_rollout(&request.id).await;
-        let (plan, mut options, parts) = if purpose == Purpose::Resume {
+        let (mut header, mut plan) = if purpose == Purpose::Resume {
             let (header, plan) = known?;
             if self.is_coordinated(&header).await {
                 return Err(format!("{} is still coordinating it", header.coordinator));
             }
-            (plan, header.options, header.parts)
+            (header, plan)
         } else if known.is_ok() {
             return Err(format!("there is a roll-out '{}' already", request.id));
         } else {
             let members = self.handle.members().await.map_err(|it| it.to_string())?;
-            let plan = Plan::new(request, &members, self.handle.name())?;
-            (plan, Options::default(), 0)
+            let plan = Plan::new(request, &members, self.handle.name(), now)?;
+            let header = Header {
+                id: plan.step.id.clone(),
+                options: Options::new(&plan.terms),
+                ..Header::default()
+            };
+            (header, plan)
         };
-        let snapshot = self.catalogue().fresh().await;
-        let view = view::of(&snapshot.map_err(|it| it.to_string())?.directory);
-        let services = plan.services(&view);
-        options.apply(request, &services)?;
-        plan.check_minimums(&options.turn.minimums, &view)?;
-        let header = Header {
-            id: plan.step.id.clone(),
-            options,
-            services,
-            coordinator: self.handle.name().to_string(),
-            time: Timestamp::now().as_millisecond(),
-            result: rollout::RUNNING.to_owned(),
-            summary: String::new(),
-            parts,
-        };
+        plan.started = Some(header.started(&plan));
+        let view = self.fresh_view().await?;
+        header.services = plan.services(&view);
+        plan.check_terms(request, &header.services)?;
+        header
+            .options
+            .apply(request, &header.services, &plan.terms)?;
+        plan.check_minimums(&header.options.turn.minimums, &view)?;
+        header.coordinator = self.handle.name().to_string();
+        // An earlier coordinator recognises a later one by this time, whatever their clocks say.
+        header.time = now.max(header.time.saturating_add(1));
+        rollout::RUNNING.clone_into(&mut header.result);
         match self.rival_rollout((&header, &plan), |_| true).await? {
             Some(rival) => Err(rival.as_obstacle()),
             None => Ok((header, plan)),
         }
     }
 
-    /// Reports what each host knows about a roll-out, and changes nothing.
-    async fn inspect(&self, id: &str, progress: &mut Progress) -> Result<(String, String), String> {
-        let (mut header, plan) = self.find_rollout(id).await?;
-        let call = Call::Status { id: id.to_owned() };
-        let hosts = self.survey_hosts(&plan, call).await?;
-        progress.hosts(&hosts).await;
-        self.settle(&mut header).await;
-        // The result comes from the header, because a host does not know that it became unhealthy after its turn.
-        Ok((header.result, tally(&hosts)))
-    }
-
-    /// Sends a request to all hosts of a plan, and returns them with their statuses.
-    async fn survey_hosts(&self, plan: &Plan, call: Call) -> Result<Vec<Host>, String> {
-        let members = self.handle.members().await.map_err(|it| it.to_string())?;
-        let members = BTreeMap::from_iter(members.iter().map(|it| (it.name().as_str(), it)));
-        let obstacle = |name: &str| obstacle(members.get(name).copied());
-        let names = plan.hosts.iter().map(|(name, _)| name.clone());
-        let asked = names.filter(|name| obstacle(name).is_none()).collect();
-        let enrolment = match &call {
-            Call::Enrol { purpose, .. } => Some(*purpose),
-            _ => None,
-        };
-        let mut replies = self.ask_all(asked, call).await;
-        let host = |(name, zone): &(String, String)| {
-            let reply = replies.remove(name);
-            let has_status = matches!(reply, Some(Ok(Reply::Status(_))));
-            let status = match reply {
-                Some(Ok(Reply::Status(status))) => status,
-                Some(Ok(Reply::Forgotten)) => Status::forgotten(),
-                Some(Ok(Reply::Refused(why))) => Status::new(Stage::Excluded, why),
-                Some(Ok(_)) => Status::new(Stage::Excluded, "its reply makes no sense"),
-                Some(Err(why)) => Status::new(Stage::Unreachable, why),
-                None => Status::new(Stage::Unreachable, obstacle(name).unwrap_or_default()),
+    /// Does for the waiting hosts of version 0.1.6 what later ones do when they are enrolled: it excludes those that
+    /// cannot take part, and names what is down.
+    async fn review_legacy_hosts(&self, hosts: &mut [Host], plan: &Plan) -> Result<(), String> {
+        let view = self.fresh_view().await?;
+        let mut newer = self.known_rollouts().await?;
+        newer.retain(|(header, other)| {
+            other.step.name == plan.step.name && Some(header.started(other)) > plan.started
+        });
+        let is_reviewed = |host: &&mut Host| host.is_legacy && host.status.stage == Stage::Waiting;
+        for host in hosts.iter_mut().filter(is_reviewed) {
+            let has_host = |other: &Plan| other.hosts.iter().any(|(name, _)| *name == host.name);
+            let obstacle = match newer.iter().find(|(_, other)| has_host(other)) {
+                Some((header, _)) => {
+                    Some(format!("it is part of the newer roll-out {}", header.id))
+                }
+                None if plan.terms.services.is_empty() => None,
+                None => Some("its version (0.1.6) has no -service".to_owned()),
             };
-            let mut host = Host::new(name.clone(), zone.clone(), status);
-            if !has_status && let Some(purpose) = enrolment {
-                host.set_aside(purpose);
+            if let Some(why) = obstacle {
+                host.is_unable = true;
+                host.status.fail(Stage::Excluded, why);
+                continue;
             }
-            host
-        };
-        Ok(plan.hosts.iter().map(host).collect())
-    }
-
-    pub(super) async fn ask_all(
-        &self,
-        members: Vec<String>,
-        call: Call,
-    ) -> BTreeMap<String, Result<Reply, String>> {
-        let call = Arc::new(call);
-        let mut replies = BTreeMap::new();
-        let mut in_flight = JoinSet::new();
-        for member in members {
-            if in_flight.len() >= MAX_IN_FLIGHT {
-                replies.extend(in_flight.join_next().await.and_then(Result::ok));
+            let down = view.get(&host.name).into_iter().flat_map(|it| &it.down);
+            let mut notes = Vec::from_iter(down.map(|it| format!("{}, and must recover", it.text)));
+            if plan.terms.restart {
+                notes.push("its version (0.1.6) ends its drain before it restarts, and it must return with a later one".to_owned());
             }
-            let node = self.handle.clone();
-            let call = Arc::clone(&call);
-            in_flight.spawn(async move {
-                let reply = call.send(&node, &member, ENROL_TIME).await;
-                (member, reply)
-            });
+            host.status.detail = notes.join("; ");
         }
-        replies.extend(in_flight.join_all().await);
-        replies
+        Ok(())
     }
 }
 
@@ -210,22 +180,6 @@ impl Header {
             "the roll-out {}, which {} coordinates, has members or services in common with it",
             self.id, self.coordinator
         )
-    }
-}
-
-/// Returns why a member is not asked.
-pub(super) fn obstacle(member: Option<&Member>) -> Option<String> {
-    let Some(member) = member else {
-        return Some("it is not a member".to_owned());
-    };
-    match member.status() {
-        serf_core::Status::Failed => Some("it has failed or is cut off".to_owned()),
-        serf_core::Status::Leaving | serf_core::Status::Left => Some("it has left".to_owned()),
-        serf_core::Status::Alive if takes_requests(member) => None,
-        serf_core::Status::Alive => Some(format!(
-            "its version ({}) has no roll-outs",
-            member.release()
-        )),
     }
 }
 
@@ -245,17 +199,20 @@ fn check_hosts(able: &[&Host], unable: &[&Host], skips_unable: bool) -> Result<(
 }
 
 /// Marks a roll-out as coordinated by this agent, until it is dropped.
-struct Claim<'a> {
+pub(super) struct Claim<'a> {
     agent: &'a Agent,
     id: String,
 }
 
 impl<'a> Claim<'a> {
-    fn new(agent: &'a Agent, id: &str) -> Result<Self, String> {
+    pub(super) fn new(agent: &'a Agent, id: &str) -> Result<Self, String> {
         let id = id.to_owned();
-        match lock(&agent.rollouts.coordinated).insert(id.clone()) {
-            true => Ok(Self { agent, id }),
-            false => Err("this agent is still coordinating it".to_owned()),
+        match lock(&agent.rollouts.coordinated).entry(id.clone()) {
+            Entry::Vacant(entry) => {
+                entry.insert(None);
+                Ok(Self { agent, id })
+            }
+            Entry::Occupied(_) => Err("this agent is still coordinating it".to_owned()),
         }
     }
 }

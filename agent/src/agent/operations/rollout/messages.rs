@@ -1,6 +1,8 @@
 //! The requests of a coordinator and the replies of a host, in JSON. Later releases may add fields.
+//!
+//! Version 0.1.6 ignores the fields that have a default here, and gives an empty reply to a call that it lacks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use regex::Regex;
@@ -53,6 +55,22 @@ impl Step {
     }
 }
 
+/// What the operator says about the step. Unlike the options, it is the same in every attempt.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Terms {
+    /// The services that are drained and judged; empty selects all.
+    pub(super) services: BTreeSet<String>,
+    /// Whether the step restarts the agent, by itself or with its host.
+    pub(super) restart: bool,
+}
+
+impl Terms {
+    pub(super) fn covers(&self, service: &str) -> bool {
+        self.services.is_empty() || self.services.contains(service)
+    }
+}
+
 /// How a host takes its turn.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct TurnOptions {
@@ -64,6 +82,9 @@ pub(super) struct TurnOptions {
     /// The limit of each wait: for a drain, for health, for a minimum and for a silent host.
     pub(super) wait: Duration,
     pub(super) minimums: Minimums,
+    /// For how long the host must stay healthy once it is back in service.
+    #[serde(default)]
+    pub(super) watch: Duration,
 }
 
 /// Why a host is enrolled.
@@ -84,6 +105,8 @@ pub(super) enum Call {
         signature: String,
         attempt: u64,
         purpose: Purpose,
+        #[serde(default)]
+        terms: Terms,
     },
     /// Starts the host's turn unless it has had it. The reply waits a moment for another stage than `seen`.
     Start {
@@ -91,6 +114,9 @@ pub(super) enum Call {
         attempt: u64,
         options: TurnOptions,
         seen: Stage,
+        /// For a host that was enrolled by an earlier release of its agent.
+        #[serde(default)]
+        terms: Terms,
     },
     /// Takes the right to start away from `attempt`. The reply waits as that to `Start` does.
     Release {
@@ -100,6 +126,15 @@ pub(super) enum Call {
     },
     Status {
         id: String,
+    },
+    /// Ends the roll-out here: its coordination, its enrolment and its turn. The reply waits for the turn's end.
+    Stop {
+        id: String,
+    },
+    /// Gives a host that has succeeded the coordinator's verdict that it has not stayed healthy.
+    Condemn {
+        id: String,
+        detail: String,
     },
     /// Asks a coordinator whether it is still at work.
     Coordinates {
@@ -126,9 +161,11 @@ pub(super) enum Stage {
     Waiting,
     /// It checks the minimums, and drains itself if it is to.
     Preparing,
+    /// The step runs, or the host waits for the restart that the step has asked for.
     Running,
     /// The step has succeeded, and the host waits for its checks.
     Checking,
+    /// It is back in service. See [`Status::watching`].
     Succeeded,
     Failed,
     /// The step has succeeded, but the host's services are not healthy.
@@ -153,6 +190,16 @@ impl Stage {
             self,
             Self::Failed | Self::Unhealthy | Self::Restarted | Self::Skipped | Self::Unreachable
         )
+    }
+
+    /// Returns whether it is a failure that no later attempt can change.
+    pub(super) const fn is_verdict(self) -> bool {
+        matches!(self, Self::Failed | Self::Unhealthy | Self::Restarted)
+    }
+
+    /// Returns whether a host's own record at this stage means that the step has started there.
+    pub(super) const fn has_run(self) -> bool {
+        matches!(self, Self::Running | Self::Checking | Self::Succeeded) || self.is_verdict()
     }
 
     pub(super) const fn as_str(self) -> &'static str {
@@ -186,8 +233,22 @@ pub(super) struct Status {
     pub(super) millis: u64,
     /// Whether a roll-out has the host drained.
     pub(super) drained: bool,
-    /// Whether an operator's drain has excused its checks, so that its success proves nothing.
+    /// Whether its success proves nothing, because it gets no traffic or its checks have not passed.
     pub(super) excused: bool,
+    /// The services that have a check here. Version 0.1.6 does not report them.
+    pub(super) checked: Option<BTreeSet<String>>,
+    /// Whether an earlier roll-out of the handler has failed here, so that this one has to repair the host.
+    pub(super) repairs: bool,
+    /// The ids of the instances that were down before the step, and are not judged.
+    pub(super) ignored: BTreeSet<String>,
+    /// The services that have passed their checks since the step, and get traffic.
+    pub(super) proven: BTreeSet<String>,
+    /// Whether it has succeeded, but still watches its checks and may yet become unhealthy.
+    pub(super) watching: bool,
+    /// The length of the watch that it has completed.
+    pub(super) watched: Duration,
+    /// Whether its step seems to hang.
+    pub(super) stuck: bool,
 }
 
 impl Status {
@@ -197,6 +258,19 @@ impl Status {
             detail: detail.into(),
             ..Self::default()
         }
+    }
+
+    /// Returns whether the host still works on its turn or on its watch.
+    pub(super) const fn is_open(&self) -> bool {
+        self.stage.is_active() || self.watching
+    }
+
+    /// Ends the turn or the watch with a failure, and keeps what is known about the step.
+    pub(super) fn fail(&mut self, stage: Stage, detail: impl Into<String>) {
+        self.stage = stage;
+        self.detail = detail.into();
+        self.watching = false;
+        self.stuck = false;
     }
 
     /// Returns the status of a host that has answered [`Reply::Forgotten`].

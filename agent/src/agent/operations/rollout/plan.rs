@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serf_core::{Member, Status};
 
-use super::messages::{Minimums, Step, TurnOptions};
+use super::messages::{Minimums, Step, Terms, TurnOptions};
 use super::view::View;
 use crate::rpc::protocol::RolloutRequest;
 use crate::system::secrets;
@@ -18,6 +18,9 @@ const MAX_PAYLOAD_BYTES: usize = 8 << 10;
 
 /// The limit of every duration. An enrolment lasts no longer.
 pub(super) const MAX_DURATION: Duration = Duration::from_secs(24 * 3600);
+
+/// The default limit of each wait if the step restarts its agent. A server can take minutes to boot.
+pub(crate) const RESTART_WAIT: Duration = Duration::from_secs(300);
 
 /// The size of the batches after the canary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,11 +81,21 @@ impl Default for Options {
 }
 
 impl Options {
+    /// Returns the defaults for a new roll-out.
+    pub(super) fn new(terms: &Terms) -> Self {
+        let mut options = Self::default();
+        if terms.restart {
+            options.turn.wait = RESTART_WAIT;
+        }
+        options
+    }
+
     /// Replaces the options that a request has. `offered` are the services of the roll-out's hosts.
     pub(super) fn apply(
         &mut self,
         request: &RolloutRequest,
         offered: &BTreeSet<String>,
+        terms: &Terms,
     ) -> Result<(), String> {
         let count = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
         let time = |millis: u64| Duration::from_millis(millis).min(MAX_DURATION);
@@ -96,6 +109,7 @@ impl Options {
         }
         self.pause = request.pause_ms.map_or(self.pause, time);
         let turn = &mut self.turn;
+        turn.watch = self.pause;
         turn.drain |= request.drain;
         turn.grace = request.grace_ms.map_or(turn.grace, time);
         turn.wait = request.wait_ms.map_or(turn.wait, time);
@@ -103,13 +117,18 @@ impl Options {
         if turn.wait.is_zero() || turn.timeout.is_some_and(|it| it.is_zero()) {
             return Err("the wait and the timeout must be longer than zero".to_owned());
         }
-        turn.minimums.extend(minimums(&request.minimums, offered)?);
+        turn.minimums
+            .extend(minimums(&request.minimums, offered, terms)?);
         Ok(())
     }
 }
 
-/// Reads `COUNT` for all services and `SERVICE=COUNT`, which overrides it.
-fn minimums(texts: &[String], offered: &BTreeSet<String>) -> Result<Minimums, String> {
+/// Reads `COUNT` for all services that matter, and `SERVICE=COUNT`, which overrides it.
+fn minimums(
+    texts: &[String],
+    offered: &BTreeSet<String>,
+    terms: &Terms,
+) -> Result<Minimums, String> {
     let mut minimums = Minimums::new();
     for text in texts {
         let (service, count) = text.rsplit_once('=').unwrap_or(("", text));
@@ -117,7 +136,7 @@ fn minimums(texts: &[String], offered: &BTreeSet<String>) -> Result<Minimums, St
             format!("invalid minimum '{text}': expected COUNT or SERVICE=COUNT, such as web=2")
         })?;
         if service.is_empty() && !offered.is_empty() {
-            for service in offered {
+            for service in offered.iter().filter(|it| terms.covers(it)) {
                 minimums.entry(service.clone()).or_insert(count);
             }
         } else if offered.contains(service) {
@@ -137,6 +156,13 @@ pub(super) struct Plan {
     pub(super) step: Step,
     /// The name and the zone of each host, in the order of their turns.
     pub(super) hosts: Vec<(String, String)>,
+    #[serde(default)]
+    pub(super) terms: Terms,
+    /// When it was first started, in milliseconds since 1970. Version 0.1.6 does not store that.
+    #[serde(default)]
+    pub(super) started: Option<i64>,
+    #[serde(default)]
+    pub(super) is_signed: bool,
 }
 
 impl Plan {
@@ -146,6 +172,7 @@ impl Plan {
         request: &RolloutRequest,
         members: &[Member],
         coordinator: &str,
+        now: i64,
     ) -> Result<Self, String> {
         let step = step(request)?;
         let selects = step.selector()?;
@@ -177,7 +204,49 @@ impl Plan {
             None => (name, String::new()),
         };
         let hosts = hosts.into_iter().map(labelled).collect();
-        Ok(Self { step, hosts })
+        Ok(Self {
+            step,
+            hosts,
+            terms: terms(request),
+            started: Some(now),
+            is_signed: !request.signature.is_empty(),
+        })
+    }
+
+    /// Fails if a request names a service that no host offers, or would change the terms of a stored roll-out.
+    pub(super) fn check_terms(
+        &self,
+        request: &RolloutRequest,
+        offered: &BTreeSet<String>,
+    ) -> Result<(), String> {
+        let given = terms(request);
+        if (given.restart && !self.terms.restart)
+            || !(given.services.is_empty() || given.services == self.terms.services)
+        {
+            return Err("-service and -restart cannot change when it is resumed".to_owned());
+        }
+        match given.services.difference(offered).next() {
+            Some(service) => Err(format!("no selected member offers the service '{service}'")),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the members that match the filters and for which `takes_part` is false. Those that have left come last.
+    pub(super) fn missed<'m>(
+        &self,
+        members: &'m [Member],
+        takes_part: impl Fn(&str) -> bool,
+    ) -> Vec<&'m Member> {
+        let Ok(selects) = self.step.selector() else {
+            return Vec::new();
+        };
+        let is_missed = |member: &&Member| {
+            let name = member.name().as_str();
+            selects(name, &member.tags()) && !takes_part(name)
+        };
+        let mut missed = Vec::from_iter(members.iter().filter(is_missed));
+        missed.sort_by_key(|member| (member.status() == Status::Left, member.name()));
+        missed
     }
 
     /// Returns the services that its hosts offer.
@@ -203,6 +272,13 @@ impl Plan {
             }
         }
         Ok(())
+    }
+}
+
+fn terms(request: &RolloutRequest) -> Terms {
+    Terms {
+        services: request.services.iter().cloned().collect(),
+        restart: request.restart,
     }
 }
 

@@ -1,44 +1,74 @@
 //! Reports a roll-out's progress to the client that has asked for it.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::messages::{Stage, Status};
+use super::messages::Status;
 use super::schedule::Host;
 use crate::rpc::protocol::{RolloutHost, RolloutRecord, rollout};
-use crate::text::list;
 
 /// The hosts in one record.
 const HOSTS_PER_RECORD: usize = 128;
 
+/// How long a client may leave the records unread before it counts as gone.
+const SEND_TIME: Duration = Duration::from_secs(60);
+
+/// How a request has ended.
+#[derive(Debug, Default)]
+pub(super) struct Outcome {
+    /// One of the results of [`rollout`].
+    pub(super) result: String,
+    pub(super) summary: String,
+    /// The members that match the filters and are not among the hosts.
+    pub(super) missed: Vec<String>,
+}
+
+impl Outcome {
+    pub(super) fn new(result: &str, summary: String) -> Self {
+        Self {
+            result: result.to_owned(),
+            summary,
+            missed: Vec::new(),
+        }
+    }
+}
+
 /// Sending fails only if the client has gone, which [`is_gone`](Self::is_gone) reports.
 pub(super) struct Progress {
-    records: mpsc::Sender<RolloutRecord>,
+    /// `None` if no client has asked.
+    records: Option<mpsc::Sender<RolloutRecord>>,
+    is_stalled: bool,
     /// What the client knows about each host, by its index.
     reported: Vec<Option<Status>>,
     reason: Option<String>,
 }
 
 impl Progress {
-    pub(super) const fn new(records: mpsc::Sender<RolloutRecord>) -> Self {
+    pub(super) const fn new(records: Option<mpsc::Sender<RolloutRecord>>) -> Self {
         Self {
             records,
+            is_stalled: false,
             reported: Vec::new(),
             reason: None,
         }
     }
 
     pub(super) fn is_gone(&self) -> bool {
-        self.records.is_closed()
+        self.is_stalled || self.records.as_ref().is_some_and(mpsc::Sender::is_closed)
     }
 
     /// Sends the hosts whose status has changed.
     pub(super) async fn hosts(&mut self, hosts: &[Host]) {
+        self.hosts_except(hosts, &[]).await;
+    }
+
+    /// The same without the hosts at these indices, whose batch has yet to be announced.
+    pub(super) async fn hosts_except(&mut self, hosts: &[Host], except: &[usize]) {
         self.reported.resize(hosts.len(), None);
         let mut changed = Vec::new();
-        for (host, reported) in hosts.iter().zip(&mut self.reported) {
-            if reported.as_ref() != Some(&host.status) {
+        for (index, (host, reported)) in hosts.iter().zip(&mut self.reported).enumerate() {
+            if reported.as_ref() != Some(&host.status) && !except.contains(&index) {
                 *reported = Some(host.status.clone());
                 changed.push(describe(host));
             }
@@ -49,13 +79,23 @@ impl Progress {
                 hosts: hosts.to_vec(),
                 ..RolloutRecord::default()
             };
-            let _ = self.records.send(record).await;
+            self.send(record).await;
         }
     }
 
     /// Sends a sentence.
-    pub(super) async fn note(&self, text: String) {
-        self.send(rollout::NOTE, "", text).await;
+    pub(super) async fn note(&mut self, text: String) {
+        self.say(rollout::NOTE, text).await;
+    }
+
+    /// Sends a record of this kind that has only a text.
+    pub(super) async fn say(&mut self, kind: &str, text: String) {
+        let record = RolloutRecord {
+            kind: kind.to_owned(),
+            text,
+            ..RolloutRecord::default()
+        };
+        self.send(record).await;
     }
 
     /// Says what the roll-out waits for, if that has changed.
@@ -69,18 +109,25 @@ impl Progress {
     }
 
     /// Sends the last record.
-    pub(super) async fn end(&self, result: &str, summary: String) {
-        self.send(rollout::DONE, result, summary).await;
-    }
-
-    async fn send(&self, kind: &str, result: &str, text: String) {
+    pub(super) async fn end(mut self, outcome: Outcome) {
+        // A client that was only suspended still learns why the roll-out has ended.
+        self.is_stalled = false;
         let record = RolloutRecord {
-            kind: kind.to_owned(),
-            result: result.to_owned(),
-            text,
+            kind: rollout::DONE.to_owned(),
+            result: outcome.result,
+            text: outcome.summary,
+            missed: outcome.missed,
             hosts: Vec::new(),
         };
-        let _ = self.records.send(record).await;
+        self.send(record).await;
+    }
+
+    async fn send(&mut self, record: RolloutRecord) {
+        if let Some(records) = &self.records
+            && !self.is_stalled
+        {
+            self.is_stalled = records.send_timeout(record, SEND_TIME).await.is_err();
+        }
     }
 }
 
@@ -96,24 +143,4 @@ fn describe(host: &Host) -> RolloutHost {
         duration_ms: status.millis,
         drained: status.drained,
     }
-}
-
-/// Counts the hosts at each stage, and names those that need attention.
-pub(super) fn tally(hosts: &[Host]) -> String {
-    let mut by_stage: BTreeMap<&str, Vec<&String>> = BTreeMap::new();
-    for host in hosts {
-        let names = by_stage.entry(host.status.stage.as_str()).or_default();
-        names.push(&host.name);
-    }
-    let mut count = |stage: Stage| by_stage.remove(stage.as_str()).map_or(0, |it| it.len());
-    let succeeded = count(Stage::Succeeded);
-    let waiting = count(Stage::Waiting);
-    let mut parts = vec![format!("{succeeded} of {} succeeded", hosts.len())];
-    for (stage, names) in by_stage {
-        parts.push(format!("{} {stage} ({})", names.len(), list(&names)));
-    }
-    if waiting > 0 {
-        parts.push(format!("{waiting} not started"));
-    }
-    parts.join(", ")
 }

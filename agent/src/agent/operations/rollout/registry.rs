@@ -1,7 +1,7 @@
 //! The cluster keys from which any member can list and resume roll-outs.
 //!
-//! `serf/rollout/ID` has a [`Header`], and `serf/rollout/ID/N` the parts of the [`Plan`]. They do not say how far
-//! each host has come: only the hosts know that for certain.
+//! `serf/rollout/ID` has a [`Header`], and `serf/rollout/ID/N` the parts of the [`Plan`]. How far each host has come
+//! is known for certain only by that host. The header has what the coordinator last saw, and the verdicts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,6 +11,7 @@ use serf_core::{ClusterState, StateScope};
 
 use super::messages::{Call, Reply};
 use super::plan::{Options, Plan};
+use super::tally::{Failure, Tally};
 use crate::agent::Agent;
 use crate::agent::publish::state::change_state;
 use crate::cluster::catalogue::ROLLOUT_PREFIX;
@@ -27,7 +28,7 @@ const MAX_KEPT_PARTS: usize = 32;
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 
 /// The part of a roll-out that changes.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Header {
     pub(super) id: String,
     pub(super) options: Options,
@@ -40,6 +41,24 @@ pub(super) struct Header {
     pub(super) result: String,
     pub(super) summary: String,
     pub(super) parts: usize,
+    /// Version 0.1.6 does not store it.
+    #[serde(default)]
+    pub(super) tally: Option<Tally>,
+}
+
+impl Header {
+    /// Returns the hosts whose failure is final.
+    pub(super) fn verdicts(&self) -> Vec<Failure> {
+        match &self.tally {
+            Some(tally) => tally.verdicts().cloned().collect(),
+            None => Failure::from_summary(&self.summary),
+        }
+    }
+
+    /// Returns when the roll-out was first started, as far as that is known.
+    pub(super) fn started(&self, plan: &Plan) -> i64 {
+        plan.started.unwrap_or(self.time)
+    }
 }
 
 fn key(id: &str) -> String {
@@ -69,13 +88,21 @@ fn plan(keys: &ClusterState, header: &Header) -> Option<Plan> {
     (plan.step.id == header.id).then_some(plan)
 }
 
+/// Returns the roll-outs that are kept, the one that was last started or resumed first.
+pub(super) fn stored(keys: &ClusterState) -> Vec<(Header, Plan)> {
+    let whole = |header: Header| plan(keys, &header).map(|plan| (header, plan));
+    headers(keys).into_iter().filter_map(whole).collect()
+}
+
 impl Agent {
-    /// Returns the roll-outs that are kept, newest first.
+    pub(super) async fn stored_header(&self, id: &str) -> Option<Header> {
+        let keys = self.handle.states().await.ok()?.cluster();
+        serde_json::from_str(keys.get(&key(id))?).ok()
+    }
+
     pub(super) async fn known_rollouts(&self) -> Result<Vec<(Header, Plan)>, String> {
         let states = self.handle.states().await.map_err(|it| it.to_string())?;
-        let keys = states.cluster();
-        let whole = |header: Header| plan(&keys, &header).map(|plan| (header, plan));
-        Ok(headers(&keys).into_iter().filter_map(whole).collect())
+        Ok(stored(&states.cluster()))
     }
 
     pub(super) async fn find_rollout(&self, id: &str) -> Result<(Header, Plan), String> {
@@ -174,7 +201,16 @@ impl Agent {
     pub(crate) async fn list_rollouts(&self) -> Result<Vec<RolloutSummary>, String> {
         self.catch_up().settled().await;
         let mut summaries = Vec::new();
-        for (mut header, Plan { step, hosts }) in self.known_rollouts().await? {
+        for (
+            mut header,
+            Plan {
+                step,
+                hosts,
+                is_signed,
+                ..
+            },
+        ) in self.known_rollouts().await?
+        {
             self.settle(&mut header).await;
             summaries.push(RolloutSummary {
                 id: step.id,
@@ -187,6 +223,7 @@ impl Agent {
                 time: header.time,
                 result: header.result,
                 summary: header.summary,
+                signed: is_signed,
             });
         }
         Ok(summaries)

@@ -1,58 +1,37 @@
-//! Decides which hosts go next, and when a roll-out ends. Reads no clock, and performs no I/O.
+//! Decides which hosts go next, which have not stayed healthy, and when a roll-out ends. Reads no clock, and performs
+//! no I/O.
+//!
+//! - `host`: what is known about one host, and the verdicts that only a coordinator can reach
+//! - `batch`: the choice of canaries and batches
 //!
 //! Times count from any fixed instant.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod batch;
+mod host;
+
 use std::time::Duration;
 
-use super::messages::{Purpose, Reply, Stage, Status};
+use super::host::STOP_TIME;
+use super::messages::{Call, Reply, Stage, Status, Terms};
 use super::plan::Options;
-use super::view::{Rank, Sight, View};
-use crate::text;
-use crate::text::list;
-
-#[derive(Debug, Clone)]
-pub(super) struct Host {
-    pub(super) name: String,
-    /// Its value of the tag by which the roll-out proceeds.
-    pub(super) zone: String,
-    pub(super) status: Status,
-    /// Its enrolment has failed.
-    pub(super) is_unable: bool,
-    /// Since when it has not answered during its turn.
-    silent_since: Option<Duration>,
-}
-
-impl Host {
-    pub(super) const fn new(name: String, zone: String, status: Status) -> Self {
-        Self {
-            name,
-            zone,
-            status,
-            is_unable: false,
-            silent_since: None,
-        }
-    }
-
-    /// Records that its enrolment has failed. In a resumed roll-out it may have run the step, so it is a failure.
-    pub(super) fn set_aside(&mut self, purpose: Purpose) {
-        self.is_unable = true;
-        self.status.stage = match (purpose, self.status.stage) {
-            (Purpose::Resume, Stage::Restarted) => Stage::Restarted,
-            (Purpose::Resume, _) => Stage::Unreachable,
-            (Purpose::Start | Purpose::Check, _) => Stage::Excluded,
-        };
-    }
-}
+use super::view::View;
+pub(super) use host::Host;
 
 /// What the coordinator does next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Next {
     /// It waits, for this reason if that is not a host's turn.
     Wait(Option<String>),
-    /// The hosts with these indices take their turn.
-    Start(Vec<usize>),
+    /// These hosts take their turn.
+    Start(Batch),
     End(Ending),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Batch {
+    /// The indices of its hosts.
+    pub(super) hosts: Vec<usize>,
+    pub(super) is_canary: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,6 +41,8 @@ pub(super) enum Ending {
     Failures,
     /// No host could go, for this reason.
     Blocked(String),
+    /// This member has stopped it.
+    Stopped(String),
     /// Another coordinator has resumed the roll-out.
     Superseded,
 }
@@ -71,21 +52,30 @@ pub(super) struct Schedule {
     /// In the order of their turns.
     pub(super) hosts: Vec<Host>,
     options: Options,
+    terms: Terms,
+    coordinator: String,
     is_superseded: bool,
-    /// When the last batch ended. `None` during a batch, and before the first.
-    idle_since: Option<Duration>,
-    has_started: bool,
+    /// The member that has stopped the roll-out, and when.
+    stopped: Option<(String, Duration)>,
     blocked_since: Option<Duration>,
 }
 
 impl Schedule {
-    pub(super) fn new(hosts: Vec<Host>, options: Options) -> Self {
+    /// Begins an attempt at time zero, with the statuses from the enrolment.
+    pub(super) fn new(
+        mut hosts: Vec<Host>,
+        options: Options,
+        terms: Terms,
+        coordinator: &str,
+    ) -> Self {
+        hosts.iter_mut().for_each(|host| host.begin(&terms));
         Self {
-            has_started: hosts.iter().any(|host| host.status.stage.is_active()),
             hosts,
             options,
+            terms,
+            coordinator: coordinator.to_owned(),
             is_superseded: false,
-            idle_since: None,
+            stopped: None,
             blocked_since: None,
         }
     }
@@ -96,207 +86,95 @@ impl Schedule {
     }
 
     /// Returns whether no further turn may begin, not even one of the current batch.
-    pub(super) fn is_stopping(&self) -> bool {
-        self.count(Stage::is_failure) >= self.options.stop_after
+    fn is_stopping(&self) -> bool {
+        self.stopped.is_some() || self.count(Stage::is_failure) >= self.options.stop_after
     }
 
-    /// Takes the reply of a host whose turn it is.
-    pub(super) fn on_reply(&mut self, index: usize, reply: Reply) {
-        let host = &mut self.hosts[index];
-        host.silent_since = None;
-        match reply {
-            Reply::Status(status) => host.status = status,
-            Reply::Forgotten => host.status = Status::forgotten(),
-            Reply::Refused(why) => host.status = Status::new(Stage::Skipped, why),
-            Reply::Superseded | Reply::Coordinates(_) => self.is_superseded = true,
-        }
+    /// Returns the next request to a host, if it is in its turn or in its watch.
+    pub(super) fn request(&self, index: usize, id: &str, attempt: u64) -> Option<Call> {
+        let status = &self.hosts[index].status;
+        let (id, seen) = (id.to_owned(), status.stage);
+        // Only a host that is still preparing may not have received its start.
+        status
+            .is_open()
+            .then(|| match seen == Stage::Preparing && self.is_stopping() {
+                true => Call::Release { id, attempt, seen },
+                false => Call::Start {
+                    id,
+                    attempt,
+                    options: self.options.turn.clone(),
+                    seen,
+                    terms: self.terms.clone(),
+                },
+            })
     }
 
-    /// Records that a host whose turn it is has not answered, and why.
-    pub(super) fn on_silence(&mut self, index: usize, why: &str, now: Duration) {
-        let host = &mut self.hosts[index];
-        let since = *host.silent_since.get_or_insert(now);
-        if now - since < self.options.turn.wait {
-            host.status.detail = format!("no answer: {why}");
-            return;
-        }
-        let known = match host.status.stage {
-            Stage::Checking => "the step has succeeded, but its health is not known",
-            Stage::Running => "the step has started, and its result is not known",
-            _ => "it is not known whether the step has started",
+    /// Takes the reply to a [`request`](Self::request).
+    pub(super) fn on_reply(&mut self, index: usize, reply: Reply, now: Duration) {
+        let status = match reply {
+            Reply::Status(status) => status,
+            Reply::Forgotten => Status::forgotten(),
+            Reply::Refused(why) => Status::new(Stage::Skipped, why),
+            Reply::Superseded | Reply::Coordinates(_) => return self.supersede(),
         };
-        host.status.stage = Stage::Unreachable;
-        host.status.detail = format!("{why}; {known}");
+        self.hosts[index].on_status(status, &self.terms, now);
+    }
+
+    /// Records that a [`request`](Self::request) has had no reply, and why.
+    pub(super) fn on_silence(&mut self, index: usize, why: &str, now: Duration) {
+        self.hosts[index].on_silence(why, self.options.turn.wait, now);
+    }
+
+    pub(super) const fn supersede(&mut self) {
+        self.is_superseded = true;
+    }
+
+    pub(super) fn stop(&mut self, member: String, now: Duration) {
+        self.stopped.get_or_insert((member, now));
     }
 
     pub(super) fn advance(&mut self, view: &View, now: Duration) -> Next {
         if self.is_superseded {
             return Next::End(Ending::Superseded);
         }
-        if self.count(Stage::is_active) > 0 {
+        let mut holds = Vec::new();
+        for host in &mut self.hosts {
+            let sight = view.get(&host.name);
+            holds.extend(host.observe(sight, &self.options, &self.terms, now));
+        }
+        let is_busy = self.count(Stage::is_active) > 0;
+        // The hosts have been told too, so their turns are about to end.
+        if let Some((member, time)) = &self.stopped
+            && (!is_busy || now >= *time + STOP_TIME)
+        {
+            return Next::End(Ending::Stopped(member.clone()));
+        }
+        if is_busy {
             return Next::Wait(None);
         }
         if self.is_stopping() {
             return Next::End(Ending::Failures);
         }
-        let relapsed = self.relapsed(view);
-        if let Some((index, trouble)) = relapsed.first() {
-            if !self.has_waited(now) {
-                let name = &self.hosts[*index].name;
-                return Next::Wait(Some(format!("{name} to recover: {trouble}")));
-            }
-            for (index, trouble) in relapsed {
-                let status = &mut self.hosts[index].status;
-                status.stage = Stage::Unhealthy;
-                status.detail = format!("after its turn, {trouble}");
-            }
+        if let Some(reason) = holds.into_iter().next() {
             self.blocked_since = None;
-            return self.advance(view, now);
+            return Next::Wait(Some(reason));
         }
         if self.count(|stage| stage == Stage::Waiting) == 0 {
             return Next::End(Ending::Finished);
         }
-        if self.has_started && now - *self.idle_since.get_or_insert(now) < self.options.pause {
-            self.blocked_since = None;
-            return Next::Wait(Some("the pause between batches to end".to_owned()));
-        }
         match self.choose(view) {
             Ok(batch) => {
-                for &index in &batch {
+                for &index in &batch.hosts {
                     self.hosts[index].status = Status::new(Stage::Preparing, "");
                 }
-                self.has_started = true;
-                self.idle_since = None;
                 self.blocked_since = None;
                 Next::Start(batch)
             }
-            Err(why) if self.has_waited(now) => Next::End(Ending::Blocked(why)),
+            Err(why) if now - *self.blocked_since.get_or_insert(now) >= self.options.turn.wait => {
+                Next::End(Ending::Blocked(why))
+            }
             Err(why) => Next::Wait(Some(format!("more usable instances: {why}"))),
         }
-    }
-
-    fn has_waited(&mut self, now: Duration) -> bool {
-        now - *self.blocked_since.get_or_insert(now) >= self.options.turn.wait
-    }
-
-    /// Returns the hosts that have succeeded and are no longer well.
-    fn relapsed(&self, view: &View) -> Vec<(usize, String)> {
-        let trouble = |host: &Host| match view.get(&host.name) {
-            Some(sight) => sight.trouble.clone(),
-            None => Some("it has left".to_owned()),
-        };
-        let hosts = self.hosts.iter().enumerate();
-        hosts
-            .filter(|(_, host)| host.status.stage == Stage::Succeeded)
-            .filter_map(|(index, host)| Some((index, trouble(host)?)))
-            .collect()
-    }
-
-    /// Returns the next batch, or why the minimums allow none.
-    fn choose(&self, view: &View) -> Result<Vec<usize>, String> {
-        let absent = Sight::default();
-        let sight = |index: usize| view.get(&self.hosts[index].name).unwrap_or(&absent);
-        let mut waiting = Vec::from_iter(0..self.hosts.len());
-        waiting.retain(|&index| self.hosts[index].status.stage == Stage::Waiting);
-        let zone = self.next_zone(&waiting, view);
-        waiting.retain(|&index| self.hosts[index].zone == *zone);
-        // Services in tags have no reason for their drain, so only the host knows that a roll-out has made it.
-        waiting.sort_by_key(|&index| (!self.hosts[index].status.drained, sight(index).rank));
-
-        let size = self.batch_size();
-        let mut usable = self.usable(view);
-        let mut batch = Vec::new();
-        let mut shortage = None;
-        for &index in &waiting {
-            if batch.len() == size {
-                break;
-            }
-            match self.take(sight(index), &mut usable) {
-                Ok(()) => batch.push(index),
-                Err(why) => shortage = shortage.or(Some(why)),
-            }
-        }
-        match shortage {
-            Some(why) if batch.is_empty() => {
-                let names = Vec::from_iter(waiting.iter().map(|&it| &self.hosts[it].name));
-                Err(format!("{why}, so none of these can go: {}", list(&names)))
-            }
-            _ => Ok(batch),
-        }
-    }
-
-    /// Returns the zone of the next batch: one that has begun, else the first with a broken host, else the first.
-    fn next_zone(&self, waiting: &[usize], view: &View) -> &String {
-        let has_begun =
-            |host: &&Host| !matches!(host.status.stage, Stage::Waiting | Stage::Excluded);
-        let begun = BTreeSet::from_iter(self.hosts.iter().filter(has_begun).map(|host| &host.zone));
-        let is_broken = |host: &Host| {
-            host.status.drained
-                || view
-                    .get(&host.name)
-                    .is_some_and(|it| it.rank == Rank::Broken)
-        };
-        let hosts = waiting.iter().map(|&index| &self.hosts[index]);
-        let first = hosts.min_by_key(|host| (!begun.contains(&host.zone), !is_broken(host)));
-        &first
-            .expect("a batch is chosen only while a host waits")
-            .zone
-    }
-
-    /// Returns how many more hosts must succeed, with checks that were not excused, before batches grow.
-    pub(super) fn missing_canaries(&self) -> usize {
-        let statuses = self.hosts.iter().map(|host| &host.status);
-        let proven = statuses.filter(|it| it.stage == Stage::Succeeded && !it.excused);
-        self.options.canary.saturating_sub(proven.count())
-    }
-
-    fn batch_size(&self) -> usize {
-        match self.missing_canaries() {
-            0 => {
-                let members = self.count(|stage| stage != Stage::Excluded);
-                self.options.batch.of(members)
-            }
-            missing => missing,
-        }
-    }
-
-    /// Counts the instances that can be relied on. The checks of a host whose turn went wrong may not have
-    /// noticed yet.
-    fn usable<'v>(&self, view: &'v View) -> BTreeMap<&'v str, usize> {
-        let hosts = self.hosts.iter();
-        let unsure = hosts.filter(|host| host.status.stage.is_failure());
-        let unsure = BTreeSet::from_iter(unsure.map(|host| &host.name));
-        let mut usable = BTreeMap::new();
-        for (name, sight) in view {
-            if sight.is_reliable && !unsure.contains(name) {
-                for (service, count) in &sight.serving {
-                    *usable.entry(service.as_str()).or_default() += count;
-                }
-            }
-        }
-        usable
-    }
-
-    /// Subtracts a host's instances from `usable`, unless that leaves a service below its minimum.
-    fn take(&self, sight: &Sight, usable: &mut BTreeMap<&str, usize>) -> Result<(), String> {
-        let counted = |count: usize| if sight.is_reliable { count } else { 0 };
-        for (service, &count) in &sight.serving {
-            let minimum = self.options.turn.minimums.get(service).copied();
-            let minimum = minimum.unwrap_or_default();
-            let now = usable.get(service.as_str()).copied().unwrap_or_default();
-            if now.saturating_sub(counted(count)) < minimum {
-                return Err(format!(
-                    "'{service}' has {} and must keep {minimum}",
-                    text::count(now, "usable instance")
-                ));
-            }
-        }
-        for (service, &count) in &sight.serving {
-            if let Some(left) = usable.get_mut(service.as_str()) {
-                *left = left.saturating_sub(counted(count));
-            }
-        }
-        Ok(())
     }
 }
 

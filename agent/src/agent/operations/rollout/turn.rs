@@ -1,24 +1,29 @@
-//! One host's turn: it drains itself, runs the step, waits for its checks and ends its drain.
+//! One host's turn: it drains itself, runs the step, waits for its checks, ends its drain and watches its checks.
 //!
 //! A host whose step may have done harm stays drained, with the cause as the drain's reason and a warning in
-//! `/healthz`. The next turn that succeeds there ends that drain. An operator's drain is never touched.
+//! `/healthz`. The ledger has all of a turn's state, because requests change it while the turn waits.
 
-use std::collections::BTreeSet;
+mod preparation;
+
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serf_core::{LamportTime, message};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::host;
+use super::StepTimes;
+use super::drains::{Change, Drains};
+use super::examination::{Examination, Finding};
 use super::ledger::{Ledger, Record};
-use super::messages::{Minimums, Stage, Status};
-use super::view::{self, DRAIN_PREFIX, Sight, View};
+use super::messages::{Stage, Status, Step, Terms};
+use super::plan::MAX_DURATION;
 use crate::agent::Agent;
-use crate::discovery::service::WHOLE_HOST;
+use crate::discovery::service::Evidence;
 use crate::handler::event::AgentEvent;
+use crate::handler::{Reservation, StepRun};
+use crate::system::sync::lock;
 use crate::system::tasks;
-use crate::text;
 
 /// How often a host looks at the catalogue or at its checks while it waits for them.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -26,266 +31,366 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often checks are repeated meanwhile, whatever their intervals.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Ends the reason of a drain during a turn.
-const IN_PROGRESS: &str = "is in progress";
-
-/// Returns the reason of the host's drain, if a roll-out has made it.
-pub(super) fn own_drain(agent: &Agent) -> Option<String> {
-    let reason = agent.announcer.services().host_drain();
-    reason.filter(|reason| reason.starts_with(DRAIN_PREFIX))
-}
+/// A shutdown signals all processes, in any order. This is how long the agent's signal may come after the step's.
+const SHUTDOWN_SKEW: Duration = Duration::from_secs(1);
 
 /// Takes the turn that the ledger has just allowed.
-pub(super) async fn take(agent: Arc<Agent>, id: String) {
-    let record = agent.rollouts.ledger.borrow().get(&id).cloned();
-    if let Some(record) = record {
-        Turn { agent, record }.run().await;
+pub(super) fn take(agent: &Arc<Agent>, id: &str) {
+    if let Some(turn) = Turn::new(agent, id) {
+        tasks::spawn(turn.run());
+    }
+}
+
+/// Goes on with a turn whose agent has restarted after the step.
+pub(super) async fn continue_checks(agent: &Arc<Agent>, id: &str) {
+    if let Some(turn) = Turn::new(agent, id) {
+        turn.drain_again().await;
+        tasks::spawn(async move { turn.examine().await });
     }
 }
 
 impl Agent {
-    /// Settles or continues the turn that the agent's last stop has interrupted.
+    /// Settles or continues what the agent's last stop has interrupted, as a host and as a coordinator.
     pub(crate) async fn recover_rollout(self: &Arc<Self>) {
-        let Some(record) = self.update_ledger(Ledger::recover) else {
+        tasks::spawn(Arc::clone(self).settle_own_rollouts());
+        let interrupted = self.update_ledger(Ledger::recover);
+        let Some(turn) = interrupted.and_then(|id| Turn::new(self, &id)) else {
             return;
         };
-        let agent = Arc::clone(self);
-        let mut turn = Turn { agent, record };
-        let status = turn.record.status.clone();
-        if status.stage == Stage::Skipped {
-            return turn.skip(status.detail).await;
+        let Status { stage, detail, .. } = turn.record().status;
+        match stage {
+            Stage::Skipped => turn.skip(detail).await,
+            Stage::Checking => continue_checks(self, &turn.step.id).await,
+            _ => {
+                turn.drain_again().await;
+                turn.fail(stage, detail).await;
+            }
         }
-        // Without a services file, the restart has ended the drain.
-        if status.drained {
-            turn.drain(IN_PROGRESS).await;
-        }
-        if status.stage == Stage::Checking {
-            tasks::spawn(async move { turn.check().await });
-        } else {
-            turn.fail(status.stage, status.detail).await;
-        }
-    }
-
-    /// Returns the warning of `/healthz` about a drain that a roll-out has left.
-    pub(in crate::agent) fn rollout_warning(&self) -> Option<String> {
-        let reason = own_drain(self)?;
-        let is_idle = self.rollouts.ledger.borrow().active().is_none();
-        is_idle.then(|| {
-            format!(
-                "rollout-drain: this host is drained until a roll-out succeeds here, or until `serf service -in-all`: {reason}"
-            )
-        })
     }
 }
 
 struct Turn {
     agent: Arc<Agent>,
-    record: Record,
+    step: Step,
+    terms: Terms,
+    /// The record when the turn began, for a watch that outlasts its place in the ledger.
+    initial: Record,
 }
 
 impl Turn {
-    async fn run(mut self) {
-        if let Err(why) = self.prepare().await {
-            return self.skip(why).await;
-        }
-        let Record { step, options, .. } = &self.record;
-        let event = self.event().await;
-        let began = Instant::now();
-        let handlers = &self.agent.handlers;
-        let run = match handlers.run_step(&step.id, &event, options.timeout).await {
+    fn new(agent: &Arc<Agent>, id: &str) -> Option<Self> {
+        let record = agent.rollouts.ledger.borrow().get(id)?.clone();
+        Some(Self {
+            agent: Arc::clone(agent),
+            step: record.step.clone(),
+            terms: record.terms(),
+            initial: record,
+        })
+    }
+
+    async fn run(self) {
+        let ran = match self.unless_stopped(self.prepare()).await {
+            Ok(reservation) => self.run_step(reservation).await,
+            Err(why) => Err(why),
+        };
+        let run = match ran {
             Ok(run) => run,
             Err(why) => return self.skip(why).await,
         };
-        let status = &mut self.record.status;
-        status.exit_status = run.exit_status;
-        status.output = run.output;
-        status.millis = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        if run.is_signalled && self.terms.restart {
+            sleep(SHUTDOWN_SKEW).await;
+        }
+        // The step has gone down with the agent, whose next start decides what that means.
+        if run.is_signalled && self.agent.is_stopping() {
+            return;
+        }
         match run.failure {
             Some(failure) => self.fail(Stage::Failed, failure).await,
-            None => self.check().await,
+            None if self.terms.restart => self.await_restart().await,
+            None => self.examine().await,
         }
     }
 
-    /// Does all that precedes the step, and saves that the step runs.
-    async fn prepare(&mut self) -> Result<(), String> {
-        let options = self.record.options.clone();
-        let deadline = Instant::now() + options.wait;
-        // A service that gets no traffic here loses nothing.
-        let own = self.look().await?.0;
-        let mut minimums = options.minimums;
-        minimums.retain(|service, _| own.serving.contains_key(service));
-        while let Err(why) = self.check_minimums(&minimums).await {
-            if Instant::now() >= deadline {
-                return Err(why);
+    /// Runs the step, and records how it has ended. Fails if it has not started.
+    async fn run_step(&self, reservation: Reservation) -> Result<StepRun, String> {
+        let event = self.event().await;
+        let began = Instant::now();
+        let polled = began;
+        *lock(&self.agent.rollouts.step) = Some(StepTimes { began, polled });
+        let has_timeout = self.record().options.timeout.is_some();
+        let end = async {
+            tokio::select! {
+                why = self.stopped() => why,
+                limit = self.timed_out(began) => format!("timed out after {limit:?}"),
             }
-            sleep(POLL_INTERVAL * 5).await;
-        }
-        let instances = self.agent.announcer.instances().into_iter();
-        self.record.services = BTreeSet::from_iter(instances.map(|it| it.service))
-            .into_iter()
-            .collect();
-        if options.drain && !own.offered.is_empty() {
-            // A drain that an earlier roll-out has left keeps its reason until the step runs.
-            if own_drain(&self.agent).is_none() {
-                self.drain(IN_PROGRESS).await;
-            }
-            let applied = self.agent.announcer.wait_until_applied(options.wait).await;
-            let applied = applied.map_err(|error| format!("its drain is not applied: {error}"))?;
-            self.record.status.detail = applied.warnings.join(" ");
-            sleep(options.grace).await;
-            // Other instances may have failed meanwhile.
-            self.check_minimums(&minimums).await?;
-        }
-        if let Some(policy) = self.agent.verifier.policy() {
-            let Record { step, signed, .. } = &self.record;
-            let checked = policy.check_again(&host::message(step, &step.scope()), signed.as_ref());
-            checked.map_err(|refusal| format!("it refuses the roll-out: {refusal}"))?;
-        }
-        self.enter(Stage::Running);
-        self.agent.save_ledger().await
-    }
-
-    /// Returns this host and the others, as the catalogue has them.
-    async fn look(&self) -> Result<(Sight, View), String> {
-        let snapshot = self.agent.catalogue().fresh().await;
-        let snapshot = snapshot.map_err(|stopped| stopped.to_string())?;
-        let mut others = view::of(&snapshot.directory);
-        let own = others.remove(self.agent.handle.name().as_str());
-        Ok((own.unwrap_or_default(), others))
-    }
-
-    /// Checks that the other members have enough instances. The coordinator has done so too, but its view is
-    /// older, and it does not know of drains that begin at the same time.
-    async fn check_minimums(&self, minimums: &Minimums) -> Result<(), String> {
-        let (_, view) = self.look().await?;
-        for (service, &minimum) in minimums {
-            let reliable = view.values().filter(|sight| sight.is_reliable);
-            let others: usize = reliable.filter_map(|it| it.serving.get(service)).sum();
-            if others < minimum {
-                return Err(format!(
-                    "'{service}' has {} elsewhere and must keep {minimum}",
-                    text::count(others, "usable instance")
-                ));
-            }
-        }
-        Ok(())
+        };
+        let handlers = &self.agent.handlers;
+        let run = handlers.run_step(reservation, &self.step.id, &event, has_timeout, end);
+        let run = run.await;
+        *lock(&self.agent.rollouts.step) = None;
+        let run = run?;
+        self.update(|record| {
+            let status = &mut record.status;
+            status.exit_status = run.exit_status;
+            status.output.clone_from(&run.output);
+            status.millis = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        });
+        Ok(run)
     }
 
     /// Returns the step as the user event that its handlers get.
     async fn event(&self) -> AgentEvent {
         let stats = self.agent.handle.stats().await;
-        let step = &self.record.step;
         let event = message::UserEvent {
             ltime: stats.map_or(LamportTime::new(0), |stats| stats.event_time),
-            name: &step.name,
-            payload: step.payload.as_bytes(),
+            name: &self.step.name,
+            payload: self.step.payload.as_bytes(),
             coalesce: false,
         };
-        AgentEvent::User((&event).into(), self.record.signed.clone())
+        AgentEvent::User((&event).into(), self.record().signed)
     }
 
-    /// Waits until checks that began after the step have passed, and then ends the drain.
-    async fn check(&mut self) {
-        self.enter(Stage::Checking);
-        let began = Instant::now();
-        let wait = self.record.options.wait;
-        let services = Arc::clone(self.agent.announcer.services());
-        let mut next_recheck = began;
+    /// Returns the step's limit once it has passed. A resumed roll-out may change it.
+    async fn timed_out(&self, began: Instant) -> Duration {
+        let mut changes = self.agent.rollouts.ledger.subscribe();
         loop {
+            let limit = self.record().options.timeout.unwrap_or(MAX_DURATION);
+            if timeout_at(began + limit, changes.changed()).await.is_err() {
+                return limit;
+            }
+        }
+    }
+
+    /// Waits until a member stops the roll-out, and returns that as a cause.
+    async fn stopped(&self) -> String {
+        let mut changes = self.agent.rollouts.ledger.subscribe();
+        loop {
+            if let Some(member) = self.record().stopped_by {
+                return format!("stopped by {member}");
+            }
+            let _ = changes.changed().await;
+        }
+    }
+
+    async fn unless_stopped<T>(
+        &self,
+        work: impl Future<Output = Result<T, String>>,
+    ) -> Result<T, String> {
+        tokio::select! {
+            biased;
+            why = self.stopped() => Err(why),
+            result = work => result,
+        }
+    }
+
+    /// Returns only if the restart that the step has asked for does not come. The checks would pass until it does.
+    async fn await_restart(&self) {
+        let wait = self.record().options.wait;
+        tracing::info!(target: "agent", "Roll-out {}: waiting for the restart", self.step.id);
+        let why = timeout(wait, self.stopped()).await;
+        self.halt_if_stopping().await;
+        let late = |_| format!("its agent has not restarted within {wait:?} after the step");
+        self.fail(Stage::Failed, why.unwrap_or_else(late)).await;
+    }
+
+    /// Never returns in an agent that is stopping. Its checks prove nothing about the host that will come back.
+    async fn halt_if_stopping(&self) {
+        if self.agent.is_stopping() {
+            pending::<()>().await;
+        }
+    }
+
+    /// Does all that follows the step.
+    async fn examine(&self) {
+        self.enter(|record| record.status.stage = Stage::Checking)
+            .await;
+        let epoch = Instant::now();
+        let mut examination = Examination::new(&self.record());
+        let checks = async {
+            let proved = self.decide(epoch, |evidence, now| examination.prove(evidence, now));
+            proved.await?;
+            self.await_cluster().await
+        };
+        if let Err(why) = self.unless_stopped(checks).await {
+            return self.fail(Stage::Unhealthy, why).await;
+        }
+        let warning = self.return_to_service().await;
+        self.halt_if_stopping().await;
+        let evidence = self.evidence(epoch);
+        if let Some(why) = examination.relapse(&evidence) {
+            return self.fail(Stage::Unhealthy, why).await;
+        }
+        let proof = examination.proof(&evidence, &self.drains());
+        self.enter(|record| {
+            if let Some(warning) = warning {
+                record.status.detail = warning;
+            }
+            record.pass(proof);
+        })
+        .await;
+        self.watch(&examination, epoch).await;
+    }
+
+    /// Waits for an agent that has restarted to find its cluster again. It could not announce the end of its drain.
+    async fn await_cluster(&self) -> Result<(), String> {
+        let catch_up = self.agent.catch_up();
+        let wait = self.record().options.wait;
+        if catch_up.phase().is_behind() && timeout(wait, catch_up.finished()).await.is_err() {
+            return Err(format!(
+                "its agent has not joined the cluster within {wait:?}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Ends the drains, and waits until balancers have the host back, because the next batch must not go before that.
+    /// Returns a warning if they do not.
+    async fn return_to_service(&self) -> Option<String> {
+        let announcer = &self.agent.announcer;
+        announcer
+            .services()
+            .reset_damping(|it| self.terms.covers(it));
+        let drains = self.drains();
+        self.change_drains(drains.restore()).await;
+        announcer.sync_or_log().await;
+        let Record {
+            options, services, ..
+        } = self.record();
+        if !drains.has_own() && services.is_empty() {
+            return None;
+        }
+        let applied = async {
+            let applied = announcer.wait_until_applied(options.wait).await;
+            applied.map_err(|error| error.to_string())
+        };
+        let why = self.unless_stopped(applied).await.err()?;
+        Some(format!("Warning: it is back in service; {why}"))
+    }
+
+    /// Watches the checks of a host that is back in service.
+    async fn watch(&self, examination: &Examination, epoch: Instant) {
+        let began = epoch.elapsed();
+        let watched = self.decide(epoch, |evidence, now| {
+            let Record {
+                status, options, ..
+            } = self.record();
+            match status.watching {
+                true => examination.watch(evidence, began + options.watch, now),
+                // There is no watch, or a verdict or another step has ended it.
+                false => Finding::Healthy,
+            }
+        });
+        match watched.await {
+            Ok(()) => {
+                let proof = examination.proof(&self.evidence(epoch), &self.drains());
+                self.update(|record| record.complete_watch(&proof));
+            }
+            Err(why) => self.enter(|record| record.condemn(&why)).await,
+        }
+    }
+
+    /// Repeats the checks until `judge` has a finding. Fails with the reason if the host is unhealthy.
+    async fn decide(
+        &self,
+        epoch: Instant,
+        mut judge: impl FnMut(&[Evidence], Duration) -> Finding,
+    ) -> Result<(), String> {
+        let mut next_recheck = Instant::now();
+        loop {
+            self.halt_if_stopping().await;
+            match judge(&self.evidence(epoch), epoch.elapsed()) {
+                Finding::Healthy => return Ok(()),
+                Finding::Unhealthy(why) => return Err(why),
+                Finding::Pending => {}
+            }
             if Instant::now() >= next_recheck {
-                services.recheck();
+                let services = self.agent.announcer.services();
+                services.recheck(|service| self.terms.covers(service));
                 next_recheck = Instant::now() + RECHECK_INTERVAL;
             }
-            let is_operators = |reason: &str| !reason.starts_with(DRAIN_PREFIX);
-            match services.unproven_since(began, &self.record.services, is_operators) {
-                None => break,
-                Some(why) if began.elapsed() >= wait => {
-                    let detail = format!("{wait:?} after the step, {why}");
-                    return self.fail(Stage::Unhealthy, detail).await;
-                }
-                Some(_) => sleep(POLL_INTERVAL).await,
-            }
+            sleep(POLL_INTERVAL).await;
         }
-        let was_drained = own_drain(&self.agent).is_some();
-        let unproven = services.unproven_since(began, &self.record.services, |_| false);
-        let has_operators_drain = !was_drained && services.host_drain().is_some();
-        self.record.status.excused = has_operators_drain || unproven.is_some();
-        self.restore().await;
-        // The next batch must not go before balancers have this host back.
-        if (was_drained || !self.record.services.is_empty())
-            && let Err(error) = self.agent.announcer.wait_until_applied(wait).await
-        {
-            self.record.status.detail = format!("Warning: it is back in service; {error}");
-        }
-        self.enter(Stage::Succeeded);
+    }
+
+    fn evidence(&self, epoch: Instant) -> Vec<Evidence> {
+        self.agent.announcer.services().evidence(epoch)
     }
 
     /// Ends a turn in which the step has not run.
-    async fn skip(&mut self, why: String) {
-        if own_drain(&self.agent) == Some(self.reason(IN_PROGRESS)) {
-            self.restore().await;
-        }
-        self.record.status = Status::new(Stage::Skipped, why);
-        self.enter(Stage::Skipped);
+    async fn skip(&self, why: String) {
+        self.change_drains(self.drains().skip()).await;
+        self.enter(|record| record.status = Status::new(Stage::Skipped, why))
+            .await;
     }
 
-    async fn fail(&mut self, stage: Stage, detail: String) {
-        if own_drain(&self.agent).is_some() {
-            self.drain(&format!("has failed here: {detail}")).await;
-        }
-        self.record.status.detail = detail;
-        self.enter(stage);
+    async fn fail(&self, stage: Stage, detail: String) {
+        self.change_drains(self.drains().keep(&detail)).await;
+        self.enter(|record| record.status.fail(stage, detail)).await;
     }
 
-    fn reason(&self, state: &str) -> String {
-        format!("{DRAIN_PREFIX}{} {state}", self.record.step.id)
+    fn drains(&self) -> Drains {
+        self.agent.drains_for(&self.step, &self.terms)
     }
 
-    /// Drains the host, unless an operator has.
-    async fn drain(&self, state: &str) {
-        let is_drained = self.agent.announcer.services().host_drain().is_some();
-        if !is_drained || own_drain(&self.agent).is_some() {
-            self.set_drain(Some(&self.reason(state))).await;
-        }
+    /// Drains what the terms cover.
+    async fn drain(&self) {
+        let instances = self.agent.announcer.offered().await;
+        self.change_drains(self.drains().begin(&self.terms, &instances))
+            .await;
     }
 
-    async fn restore(&self) {
-        if own_drain(&self.agent).is_some() {
-            self.set_drain(None).await;
+    /// Without a services file, a restart has ended the drain.
+    async fn drain_again(&self) {
+        if self.record().status.drained {
+            self.drain().await;
         }
     }
 
-    /// A drain that cannot be saved is in effect all the same.
-    async fn set_drain(&self, reason: Option<&str>) {
-        if let Err(error) = self.agent.announcer.set_drain(WHOLE_HOST, reason).await {
-            tracing::error!(target: "agent", "Roll-out {}: {error}", self.record.step.id);
+    async fn change_drains(&self, changes: Vec<Change>) {
+        let announcer = &self.agent.announcer;
+        for Change {
+            id,
+            service,
+            from,
+            to,
+        } in &changes
+        {
+            announcer.replace_drain((id, service), from.as_deref(), to.as_deref());
+        }
+        if !changes.is_empty() {
+            announcer.sync_or_log().await;
         }
     }
 
-    /// Records and logs a stage.
-    fn enter(&mut self, stage: Stage) {
-        let Record {
-            step,
-            status,
-            services,
-            ..
-        } = &mut self.record;
-        status.stage = stage;
-        status.drained = own_drain(&self.agent).is_some();
+    fn record(&self) -> Record {
+        let ledger = self.agent.rollouts.ledger.borrow();
+        ledger.get(&self.step.id).unwrap_or(&self.initial).clone()
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Record)) {
+        let drained = self.drains().has_own();
         self.agent.update_ledger(|ledger| {
-            if let Some(record) = ledger.get_mut(&step.id) {
-                record.status.clone_from(status);
-                record.services.clone_from(services);
+            if let Some(record) = ledger.get_mut(&self.step.id) {
+                change(record);
+                record.status.drained = drained;
             }
         });
-        let line = format!(
-            "Roll-out {} of '{}': {}",
-            step.id,
-            step.name,
-            stage.as_str()
-        );
+    }
+
+    /// Records, logs and saves a change of the stage.
+    async fn enter(&self, change: impl FnOnce(&mut Record)) {
+        self.update(change);
+        self.log_stage();
+        // The store reports its own failures.
+        let _ = self.agent.save_ledger().await;
+    }
+
+    fn log_stage(&self) {
+        let Status { stage, detail, .. } = self.record().status;
+        let Step { id, name, .. } = &self.step;
+        let line = format!("Roll-out {id} of '{name}': {}", stage.as_str());
         match stage.is_failure() {
-            true => tracing::error!(target: "agent", "{line}: {}", status.detail),
+            true => tracing::error!(target: "agent", "{line}: {detail}"),
             false => tracing::info!(target: "agent", "{line}"),
         }
     }

@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 use serf_core::Status;
 
 use crate::cluster::catalogue::{Directory, Host, State};
-
-/// Starts the reason of each drain that a roll-out has made. Any other drain is an operator's, so this is
-/// nothing that a person would write.
-pub(super) const DRAIN_PREFIX: &str = "[serf:rollout] ";
+use crate::discovery::service::ROLLOUT_DRAIN;
 
 /// The members that have not left, by name.
 pub(super) type View = BTreeMap<String, Sight>;
@@ -32,9 +29,19 @@ pub(super) struct Sight {
     pub(super) serving: BTreeMap<String, usize>,
     /// Whether it is alive and not suspected.
     pub(super) is_reliable: bool,
-    /// Why it is not well.
-    pub(super) trouble: Option<String>,
+    /// Why discovery does not list the member.
+    pub(super) absence: Option<String>,
+    pub(super) down: Vec<Down>,
     pub(super) rank: Rank,
+}
+
+/// An instance that is down.
+#[derive(Debug, Clone)]
+pub(super) struct Down {
+    pub(super) id: String,
+    pub(super) service: String,
+    /// A sentence that names it, with the cause.
+    pub(super) text: String,
 }
 
 pub(super) fn of(directory: &Directory) -> View {
@@ -61,14 +68,18 @@ fn sight(host: &Host) -> Sight {
         *sight.offered.entry(instance.service.clone()).or_default() += 1;
         match instance.state {
             State::Up => *sight.serving.entry(instance.service.clone()).or_default() += 1,
-            State::Out if instance.reason.starts_with(DRAIN_PREFIX) => sight.rank = Rank::Broken,
+            State::Out if instance.reason.starts_with(ROLLOUT_DRAIN) => sight.rank = Rank::Broken,
             State::Out => {}
             State::Down | State::Failed => {
                 let reason = match instance.reason.as_str() {
                     "" => String::new(),
                     reason => format!(": {reason}"),
                 };
-                sight.trouble = Some(format!("'{}' is down{reason}", instance.id));
+                sight.down.push(Down {
+                    id: instance.id.clone(),
+                    service: instance.service.clone(),
+                    text: format!("'{}' is down{reason}", instance.id),
+                });
                 sight.rank = Rank::Broken;
             }
         }
@@ -79,7 +90,7 @@ fn sight(host: &Host) -> Sight {
     if !is_alive || !host.present {
         sight.is_reliable = false;
         sight.rank = Rank::Idle;
-        sight.trouble = Some(match is_alive {
+        sight.absence = Some(match is_alive {
             true => "it keeps failing and returning".to_owned(),
             false => "it has failed or is cut off".to_owned(),
         });

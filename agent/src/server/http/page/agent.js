@@ -31,7 +31,8 @@ function showBans(list) {
   fill($("bans").querySelector("ul"), list.map(it => make("li", "", make("b", "", bdi(it.name)), make("span", "soft", `since ${when(it.since)}`))));
 }
 
-function showKeys(list) {
+function showKeys(all) {
+  const list = all.filter(it => !it.key.startsWith(ROLLOUT_KEYS));
   const now = new Map(list.map(it => [it.key, it])), time = Date.now();
   for (const { key, value, node } of list) if (keys && keys.get(key)?.value !== value)
     addActivity({ time, kind: "set", state: "event", subject: key, text: `was set by ${node}`, detail: value });

@@ -59,6 +59,7 @@ loadActivity().catch(() => {}).finally(() => {
   follow();
   poll("/healthz", showHealth);
   poll("/v1/reachability", showNetwork);
+  poll("/v1/rollouts", showRollouts);
   poll("/v1/bans", showBans);
   poll("/v1/states?scope=cluster", showKeys);
 });

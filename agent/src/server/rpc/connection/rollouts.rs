@@ -23,6 +23,9 @@ impl Connection {
             rollout::RESUME => self
                 .client()
                 .asks_to(format_args!("resume the roll-out {id:?}")),
+            rollout::STOP => self
+                .client()
+                .asks_to(format_args!("stop the roll-out {id:?}")),
             _ => {}
         }
         let agent = Arc::clone(&self.agent);

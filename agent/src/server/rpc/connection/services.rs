@@ -32,7 +32,11 @@ impl Connection {
         let drained = self.agent.announcer.set_drain(&request.name, reason).await;
         drained.map_err(refused)?;
         let limit = Duration::from_millis(request.wait_ms).min(MAX_WAIT);
-        let applied = self.agent.announcer.wait_until_applied(limit).await;
+        let applied = self
+            .agent
+            .announcer
+            .wait_for_drain(!request.undo, limit)
+            .await;
         self.reply_with("", &applied.map_err(refused)?).await
     }
 
