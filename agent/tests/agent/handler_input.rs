@@ -48,7 +48,8 @@ fn handled(which: Which, scratch: &Scratch) -> Vec<(String, String)> {
     all.push(read("member-leave-"));
     let ips = [agent.ip, other.ip].map(|ip| ip.to_string());
     for (_, text) in &mut all {
-        *text = text.replace(&ips[0], "IP-1").replace(&ips[1], "IP-2");
+        // The first address may be a prefix of the second, which is higher.
+        *text = text.replace(&ips[1], "IP-2").replace(&ips[0], "IP-1");
         if which == Which::Ours {
             // Only our agent sets this variable.
             let without = text.replace("SERF_RPC_ADDR=IP-1:7373\n", "");
