@@ -8,17 +8,8 @@ pub(crate) fn count(text: &str) -> Result<usize, String> {
 
 /// Parses a number of threads.
 pub(crate) fn jobs(text: &str) -> Result<usize, String> {
-    count_up_to(text, 1_024)
-}
-
-/// Parses the number of seeds of a benchmark, which keeps all of its samples.
-pub(crate) fn bench_seeds(text: &str) -> Result<usize, String> {
-    count_up_to(text, 100_000)
-}
-
-fn count_up_to(text: &str, most: usize) -> Result<usize, String> {
-    let count = count(text).ok().filter(|count| *count <= most);
-    count.ok_or_else(|| format!("expected a positive integer up to {most}"))
+    let count = count(text).ok().filter(|count| *count <= 1_024);
+    count.ok_or_else(|| "expected a positive integer up to 1024".to_owned())
 }
 
 pub(crate) fn seed(text: &str) -> Result<u64, String> {

@@ -8,6 +8,7 @@ use serf_sim_report::table::{TOO_FEW, heading, optional, table};
 use serf_sim_report::withheld::{WITHHELD, Withheld, legend};
 
 use crate::arguments::{jobs, pair};
+use crate::distinct::Announcer;
 use crate::distribution::{Distribution, Numbers, share};
 use crate::failure::Failed;
 use crate::gate::{Comparison, Measurements, Tolerances};
@@ -15,12 +16,12 @@ use crate::junit::{self, Case};
 use crate::output::print_json;
 use crate::pool::{Limits, run_all};
 use crate::results::Results;
-use crate::seed_list::SeedList;
+use crate::seed_list::{self, SeedList};
 use crate::source::{Scenarios, Source, check_writable};
 use crate::stored::{Stored, any};
 use crate::{BadInput, Verdict, interrupt};
 
-/// Compares two scenarios, or two results of `run --json` or `explore --json`
+/// Compares two stored results, or two scenario files. To compare settings, use `sweep`
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// A scenario, or a file `*.json` with the result of `run --json` or `explore --json`
@@ -28,16 +29,15 @@ pub(crate) struct Args {
     /// The scenario or result to compare it with. With --tolerance, the first is its baseline
     b: String,
     /// Override a key of the first scenario
-    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    #[arg(long, hide = true, value_name = "KEY=VALUE", value_parser = pair)]
     set_a: Vec<(String, String)>,
     /// Override a key of the second scenario
-    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    #[arg(long, hide = true, value_name = "KEY=VALUE", value_parser = pair)]
     set_b: Vec<(String, String)>,
     /// Number of nodes in both
     #[arg(long)]
     nodes: Option<usize>,
-    /// Seeds to run; the results are aggregated
-    #[arg(long, value_name = "A..B,C", value_parser = SeedList::parse, default_value = "0..10")]
+    #[arg(long, help = seed_list::HELP, value_parser = SeedList::parse, default_value = "0..10")]
     seeds: SeedList,
     /// Simulations to run in parallel (default: one per core)
     #[arg(long, value_parser = jobs)]
@@ -306,11 +306,12 @@ impl Given {
             Self::Result(Stored::Sweep(results)) => side = Side::of_sweep(*results),
             Self::Runs(scenarios, arguments) => {
                 let seeds = &args.seeds;
+                let mut announcer = Announcer::default();
                 let job = |nth| Ok((scenarios.of(seeds.seed(nth))?, seeds.seed(nth)));
                 let limits = Limits::new(args.jobs, None);
                 let all = run_all(seeds.len(), limits, job, |_, trial, report| {
                     if let Some(failed) = Failed::of(trial, &report, &arguments) {
-                        failed.announce();
+                        announcer.announce(&failed);
                     }
                     side.add(&report, Withheld::of(&trial.model()));
                 })?;

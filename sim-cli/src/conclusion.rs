@@ -22,7 +22,7 @@ pub(crate) struct Options {
     /// Print the result as JSON, which `merge` and `compare` can read
     #[arg(long)]
     pub(crate) json: bool,
-    /// Also print each check's counters
+    /// Also print all statistics, the counters of faults and checks, the coverage and the excuses
     #[arg(long)]
     checks: bool,
     #[command(flatten)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serf_sim_report::withheld::Withheld;
 
 use crate::arguments::{jobs, shard, time};
+use crate::distinct::Announcer;
 use crate::failure::{Failed, repeat};
 use crate::gate::Subject;
 use crate::merge::check_alike;
@@ -13,7 +14,7 @@ use crate::output::json;
 use crate::pool::{Limits, NO_PANIC, name_panics, run_explained};
 use crate::results::Results;
 use crate::run::write_report;
-use crate::seed_list::SeedList;
+use crate::seed_list::{self, SeedList};
 use crate::seeds::Part;
 use crate::source::{Scenarios, Source, check_writable, replace};
 use crate::{BadInput, Verdict, conclusion, interrupt, kept, stored};
@@ -23,8 +24,7 @@ use crate::{BadInput, Verdict, conclusion, interrupt, kept, stored};
 pub(crate) struct Args {
     #[command(flatten)]
     source: Source,
-    /// Seeds to run, from A up to but excluding B, or a list such as `3,17,100..200`
-    #[arg(long, value_name = "A..B,C", value_parser = SeedList::parse)]
+    #[arg(long, help = seed_list::HELP, value_parser = SeedList::parse)]
     seeds: SeedList,
     /// Simulations to run in parallel (default: one per core)
     #[arg(long, value_parser = jobs)]
@@ -52,7 +52,13 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
     let subject = subject(&args.source, &scenarios);
     args.report.as_deref().map_or(Ok(()), check_writable)?;
     let gate = args.conclusion.prepare(Some(subject.clone()))?;
-    let mut results = run_seeds(args, &scenarios, subject)?;
+    let (nth, of) = args.shard.unwrap_or((0, 1));
+    let shard = args.seeds.shard(nth, of);
+    let begun = Results::of(args.source.arguments().trim(), subject, shard.parts());
+    let mut results = earlier_results(args, &begun)?.unwrap_or(begun);
+    let kept = args.kept.rerun(&scenarios, args.jobs)?;
+    results.kept_failures = kept.iter().flat_map(kept::Directory::failing).collect();
+    run_seeds(args, &scenarios, &shard, &mut results)?;
     let verdict = args.conclusion.conclude(&mut results, &gate);
     if let Some(path) = &args.resume {
         // This attempt may pass with an exhausted budget, but `merge` must wait for the rest.
@@ -75,7 +81,9 @@ pub(crate) fn explore(args: &Args) -> Result<Verdict, BadInput> {
         write_report(path, &args.source, &scenarios.of(failed.seed)?, failed.seed)?;
         errln!("{path} has the report of seed {}", failed.seed);
     }
-    args.kept.keep(&scenarios, &results.failures, args.jobs)?;
+    if let Some(kept) = kept {
+        kept.update(&scenarios, &results.failures)?;
+    }
     Ok(verdict)
 }
 
@@ -117,16 +125,16 @@ fn subject(source: &Source, scenarios: &Scenarios) -> Subject {
     }
 }
 
-fn run_seeds(args: &Args, scenarios: &Scenarios, subject: Subject) -> Result<Results, BadInput> {
-    let (nth, of) = args.shard.unwrap_or((0, 1));
-    let shard = args.seeds.shard(nth, of);
+/// Runs the seeds of the shard that the results lack.
+fn run_seeds(
+    args: &Args,
+    scenarios: &Scenarios,
+    shard: &SeedList,
+    results: &mut Results,
+) -> Result<(), BadInput> {
     let arguments = args.source.arguments();
-    let mut results = Results::of(arguments.trim(), subject, shard.parts());
-    if let Some(earlier) = earlier_results(args, &results)? {
-        results = earlier;
-    }
     let seeds = shard.without(&results.seeds);
-    results.kept_failures = args.kept.rerun(scenarios, args.jobs)?;
+    let mut announcer = Announcer::default();
     let named = arguments.clone();
     name_panics(move |seed| repeat(&named, seed));
     let job = |index| Ok((scenarios.of(seeds.seed(index))?, seeds.seed(index)));
@@ -137,10 +145,9 @@ fn run_seeds(args: &Args, scenarios: &Scenarios, subject: Subject) -> Result<Res
         if let Some(later) = failed.as_mut().filter(|_| results.failed() > 0) {
             later.messages.clear();
         }
-        match failed.as_ref().filter(|_| results.lists_more_failures()) {
-            Some(failed) if args.conclusion.json => failed.announce(),
-            Some(failed) => failed.mention(),
-            None => {}
+        // Without JSON, the results explain it.
+        if let Some(failed) = failed.as_ref().filter(|_| args.conclusion.json) {
+            announcer.announce(failed);
         }
         results.numbers.withhold(Withheld::of(&trial.model()));
         results.add(report, failed);
@@ -156,7 +163,7 @@ fn run_seeds(args: &Args, scenarios: &Scenarios, subject: Subject) -> Result<Res
     }
     results.sort();
     results.note_unfinished();
-    Ok(results)
+    Ok(())
 }
 
 /// Prints the summary of a sweep that passed.

@@ -1,13 +1,16 @@
 //! A failed seed: when and where it went wrong, the messages and faults behind that, and how to look at it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serf_sim::chronicle::Chain;
-use serf_sim::scenario::model::{Fault, Model};
+use serf_sim::scenario::model::{Fault, Model, failure_kind};
 use serf_sim::scenario::{Report, Trial, Wrong};
 use serf_sim_report::table::heading;
+
+use crate::output::rounded;
 
 /// How many faults are named.
 const FAULTS: usize = 5;
@@ -20,7 +23,7 @@ pub(crate) struct Failed {
     pub(crate) wrong: Wrong,
     trace: String,
     /// The command that reproduces it.
-    repeat: String,
+    pub(crate) repeat: String,
     /// The faults that touched the chain of messages or, without one, those that it needs or else the suspects.
     #[serde(default)]
     faults: Vec<String>,
@@ -80,15 +83,20 @@ impl Failed {
         format!("seed-{}-{}.toml", self.seed, String::from_iter(hash))
     }
 
-    /// Reports one of many seeds on standard error.
-    pub(crate) fn announce(&self) {
-        errln!("seed {} {self}", self.seed);
-    }
-
-    /// Like [`announce`](Self::announce), in one line, if the details follow later.
-    pub(crate) fn mention(&self) {
-        let expected = heading(&self.wrong.expected);
-        errln!("seed {}: {expected}; repeat it: {}", self.seed, self.repeat);
+    /// Returns what failures with one cause share: the requirement, the way in which it was violated, and the kinds
+    /// of the faults that were traced. Times and nodes differ from seed to seed.
+    pub(crate) fn kind(&self) -> String {
+        let report = Report {
+            failure: Some(self.wrong.clone()),
+            ..Report::default()
+        };
+        let traced = self.faults.iter().filter(|_| self.explained);
+        let kinds = traced.filter_map(|fault| fault.split(" = ").next()?.rsplit(' ').next());
+        format!(
+            "{:?} {:?}",
+            failure_kind(&report),
+            BTreeSet::from_iter(kinds)
+        )
     }
 }
 
@@ -97,7 +105,12 @@ impl fmt::Display for Failed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { wrong, repeat, .. } = self;
         let expected = heading(&wrong.expected);
-        writeln!(f, "at {:.3} s: {expected}: {}", wrong.at, wrong.found)?;
+        writeln!(
+            f,
+            "at {:.3} s: {expected}: {}",
+            wrong.at,
+            rounded(&wrong.found)
+        )?;
         for line in &self.messages {
             writeln!(f, "  {line}")?;
         }

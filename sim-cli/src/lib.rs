@@ -10,7 +10,8 @@
 //!
 //! Each command has its own module. `source` loads scenarios and `data` their CSV files, `pool` runs simulations in
 //! parallel, `results` holds mergeable results, `gate` compares them with a baseline, `conclusion` reports the
-//! verdict, `failure`, `evidence` and `harm` explain it, `kept` keeps failures, and `resources` watches the memory.
+//! verdict, `failure`, `evidence` and `harm` explain it, `distinct` groups failures, `kept` keeps them, and `resources`
+//! watches the memory.
 
 #![forbid(unsafe_code)]
 // The standard macros panic on a closed pipe; use those in `output`.
@@ -26,6 +27,7 @@ mod compare;
 mod conclusion;
 mod coverage;
 mod data;
+mod distinct;
 mod distribution;
 mod evidence;
 mod explore;
@@ -48,6 +50,7 @@ mod results;
 mod run;
 mod seed_list;
 mod seeds;
+mod shapes;
 mod shrink;
 mod source;
 mod stored;
@@ -92,7 +95,7 @@ enum Command {
     Replay(replay::Args),
     Postmortem(postmortem::Args),
     Compare(compare::Args),
-    Bench(Box<bench::Args>),
+    Bench(Box<bench::Command>),
 }
 
 /// The outcome of a command with valid input.
@@ -157,6 +160,9 @@ pub fn main() -> ExitCode {
         Command::Compare(args) => compare::compare(&args),
         Command::Bench(args) => bench::bench(&args),
     };
+    if verdict.is_ok() {
+        output::print_notes();
+    }
     match verdict {
         // An interrupted run has not passed.
         Ok(Verdict::Passed) if interrupt::requested() => ExitCode::from(interrupt::EXIT),

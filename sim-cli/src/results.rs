@@ -12,8 +12,8 @@ use crate::coverage::Coverage;
 use crate::distribution::{Numbers, share};
 use crate::failure::Failed;
 use crate::gate::{Comparison, Subject};
-use crate::harm;
 use crate::seeds::{Part, Seeds};
+use crate::{distinct, harm};
 
 /// The format version. Version 1 had no such field, and counted a false positive only if neither
 /// node had had a fault in the previous minute.
@@ -100,14 +100,11 @@ impl Results {
         self.numbers.add(&report);
         self.node_seconds += (report.simulated * report.nodes as f64).round() as u64;
         self.add_counts(report.faults, report.checks);
-        match self.lists_more_failures() {
-            true => self.failures.extend(failed),
-            false => self.unlisted_failures += u64::from(failed.is_some()),
+        if self.failures.len() < MAX_FAILURES {
+            self.failures.extend(failed);
+        } else {
+            self.unlisted_failures += u64::from(failed.is_some());
         }
-    }
-
-    pub(crate) fn lists_more_failures(&self) -> bool {
-        self.failures.len() < MAX_FAILURES
     }
 
     /// Returns the number of seeds that failed.
@@ -197,7 +194,7 @@ impl Results {
         }
     }
 
-    /// Prints the results, and with `checks` also the counters of the checks.
+    /// Prints what fits on a screen: the distinct failures, or else the statistics that occurred. `checks` adds the rest.
     pub(crate) fn print(&self, checks: bool) {
         let Self { seeds, wanted, .. } = self;
         outln!(
@@ -206,48 +203,39 @@ impl Results {
             self.failed(),
             self.node_seconds
         );
-        let mut kinds = BTreeMap::<&str, u64>::new();
-        for failed in &self.failures {
-            *kinds.entry(&failed.wrong.expected).or_default() += 1;
-        }
-        for (expected, count) in kinds {
-            outln!("  {}: {}", counted(count, "time"), heading(expected));
-        }
-        let verdicts = self.checks.get(VERDICTS).into_iter().flatten();
-        for (what, seeds) in
-            verdicts.filter(|(what, _)| what.ends_with(" violated") || what.ends_with(" undecided"))
-        {
+        // A failure is the first violation of its run, and can hide later ones.
+        let mut verdicts = Vec::from_iter(self.checks.get(VERDICTS).into_iter().flatten());
+        verdicts.retain(|(what, _)| what.ends_with(" violated") || what.ends_with(" undecided"));
+        for (what, seeds) in verdicts {
             outln!("  {what} in {}", counted(seeds, "seed"));
         }
         if self.unlisted_failures > 0 {
-            outln!(
-                "  not listed: {}",
-                counted(self.unlisted_failures, "later failure")
-            );
+            let later = counted(self.unlisted_failures, "later failure");
+            outln!("  not listed: {later}");
         }
-        for failed in &self.failures {
-            outln!("\nseed {} {failed}", failed.seed);
-        }
+        distinct::print(&self.failures);
         out!("\n{}", harm::paragraph(&harm::of_sweep(&self.numbers)));
-        self.print_numbers();
-        if let Some(coverage) = &self.coverage {
-            coverage.print();
+        if checks || self.failed() == 0 {
+            self.print_numbers(checks);
         }
         if checks {
+            self.coverage.iter().for_each(Coverage::print);
             print_checks(&self.checks, &self.numbers.withheld());
+        } else {
+            outln!("--checks prints all statistics, counters and coverage.");
         }
     }
 
-    /// Prints the frequency and percentiles of each statistic.
-    fn print_numbers(&self) {
+    /// Prints the frequency and percentiles of the statistics that occurred, or of `all` and of the faults.
+    fn print_numbers(&self, all: bool) {
         let numbers = &self.numbers;
         let without = self.seeds.len().saturating_sub(numbers.seeds);
         if without > 0 {
             outln!(
-                "an earlier version ran {}, and only recorded these totals:",
+                "an earlier version ran {}, and recorded only the totals of their faults",
                 counted(without, "seed")
             );
-            for (fault, count) in &self.faults {
+            for (fault, count) in self.faults.iter().filter(|_| all) {
                 outln!("  {count:>12} {fault}, in all seeds");
             }
         }
@@ -259,9 +247,12 @@ impl Results {
             .chain(TAIL.map(|(name, _)| name));
         let mut rows = Vec::new();
         let withheld = numbers.withheld();
-        for (name, of) in numbers.named(numbers.fault_names()) {
+        for (name, of) in numbers.named(numbers.fault_names().filter(|_| all)) {
             if withheld.has(name) {
                 rows.push(vec![heading(name), WITHHELD.to_owned()]);
+                continue;
+            }
+            if of.seeds == 0 && !all {
                 continue;
             }
             let tail = of.resolved_tail().into_iter().map(optional);

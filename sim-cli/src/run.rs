@@ -33,7 +33,7 @@ pub(crate) struct Args {
     /// Override the scenario's seed
     #[arg(long, value_parser = seed, allow_negative_numbers = true)]
     seed: Option<u64>,
-    /// Also run with this key set, such as `config.preset=hashicorp`, and show both results
+    /// Also run with this key set, and show both in the report. To compare settings over many seeds, use `sweep`
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair, conflicts_with = "json")]
     beside: Vec<(String, String)>,
     /// Has no effect: a simulation runs on one thread

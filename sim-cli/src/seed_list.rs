@@ -4,6 +4,10 @@ use std::ops::Range;
 
 use crate::seeds::{Part, Seeds};
 
+/// The help of every `--seeds`.
+pub(crate) const HELP: &str =
+    "Seeds to run: a count, A..B without B, or a list such as 3,17,100..200";
+
 /// Seeds in ascending order, each once.
 #[derive(Debug, Clone)]
 pub(crate) struct SeedList {
@@ -14,32 +18,32 @@ pub(crate) struct SeedList {
 }
 
 impl SeedList {
-    /// Parses ranges and single seeds. One number alone is refused, because it could be meant as a count.
+    /// Parses ranges and single seeds. One number alone is a count.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        if let Ok(number) = text.trim().parse::<u64>() {
-            return Err(format!(
-                "expected A..B, such as 0..{number} for that many seeds, or a list such as `{number},` for one"
-            ));
+        if let Ok(count @ 1..) = text.trim().parse() {
+            return Ok(Self::first(count));
         }
         let items = text.split([',', '\n']).map(str::trim);
         let ranges: Option<Vec<_>> = items.filter(|item| !item.is_empty()).map(range).collect();
-        let mut ranges = ranges.filter(|ranges| !ranges.is_empty()).ok_or(
-            "expected A..B with A less than B, such as 0..1000, or a list such as 3,17,100..200",
+        let is_valid = |ranges: &Vec<_>| !ranges.is_empty() && text.contains([',', '.', '\n']);
+        let mut ranges = ranges.filter(is_valid).ok_or(
+            "expected a positive integer for that many seeds, A..B with A less than B, or a list such as \
+             3,17,100..200. One seed needs a comma, as in `0,`",
         )?;
         ranges.sort_by_key(|range| range.start);
         let mut parts: Vec<Part> = Vec::new();
         for Range { start, end } in ranges {
             match parts.last_mut().filter(|last| start <= last.end) {
                 Some(last) => last.end = last.end.max(end),
-                None => parts.push(Part {
-                    first: start,
-                    end,
-                    of: 1,
-                    nth: 0,
-                }),
+                None => parts.push(Part::whole(start..end)),
             }
         }
         Ok(Self::new(parts))
+    }
+
+    /// Returns that many seeds, from zero on.
+    pub(crate) fn first(count: u64) -> Self {
+        Self::new(vec![Part::whole(0..count)])
     }
 
     fn new(parts: Vec<Part>) -> Self {
@@ -114,7 +118,8 @@ mod tests {
         [0, 1, 4, 5, 9].into_iter().for_each(|seed| done.push(seed));
         assert_eq!(seeds(&list.without(&done)), [3, 6, 7, 20]);
         assert_eq!(seeds(&list.shard(1, 2).without(&done)), [3, 7]);
-        for text in ["", ",", "100", "3..3", "1,x", "-1,", "1..2..3"] {
+        assert_eq!(SeedList::parse("3").map(|it| seeds(&it)), Ok(vec![0, 1, 2]));
+        for text in ["", ",", "0", "3..3", "1,x", "-1,", "1..2..3"] {
             assert!(SeedList::parse(text).is_err(), "{text}");
         }
     }

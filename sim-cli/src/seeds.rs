@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 use std::fmt;
+use std::ops::Range;
 
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -17,6 +18,16 @@ pub(crate) struct Part {
 }
 
 impl Part {
+    /// Returns all seeds of a range.
+    pub(crate) fn whole(seeds: Range<u64>) -> Self {
+        Self {
+            first: seeds.start,
+            end: seeds.end,
+            of: 1,
+            nth: 0,
+        }
+    }
+
     /// Returns the first shard of the same sweep, which identifies the sweep.
     pub(crate) fn sweep(&self) -> Self {
         Self { nth: 0, ..*self }

@@ -11,7 +11,7 @@ use serf_sim::scenario::model::Preset;
 use serf_sim::scenario::{Builtin, Cluster, Nodes, Span, Trial};
 
 use crate::arguments::pair;
-use crate::ready::ReadyFault;
+use crate::ready::{self, ReadyFault};
 use crate::{BadInput, data, resources};
 
 /// The cluster size from which joining takes seconds of real time.
@@ -31,10 +31,7 @@ pub(crate) struct Source {
     /// Override a scenario key, such as `config.probe_interval=2s` or `fault.0.for=10s`
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) set: Vec<(String, String)>,
-    /// Add a ready fault: `lost-zone:NODES`, `three-zones[:NODES:NODES]`, `bridge`, `one-peer`, or with optional
-    /// `:NODES` `rolling-restart`, `scale-down`, `one-way`, `no-udp`, `no-tcp`, `flapping` or `thin-link`. Nodes are
-    /// selections such as `zone=b`, `web-*` or `last 25%`
-    #[arg(long = "fault", value_name = "KIND:NODES", value_parser = ReadyFault::parse, requires = "scenario")]
+    #[arg(long = "fault", value_name = "KIND:NODES", help = ready::help(), value_parser = ReadyFault::parse, requires = "scenario")]
     pub(crate) faults: Vec<ReadyFault>,
 }
 
@@ -86,9 +83,7 @@ impl Source {
             early.push(("lasts".to_owned(), Span(longer).to_string()));
         }
         let trial = parse(text, &[&early[..], &late].concat())?;
-        let ends = trial.faults.iter();
-        let ends = ends.map(|it| it.end(trial.cluster.nodes).unwrap_or(it.at.0));
-        let longer = lasts.max(ends.max().unwrap_or_default() + AFTER_FAULTS);
+        let longer = lasts.max(ready::last_end(&trial) + AFTER_FAULTS);
         early.push(("lasts".to_owned(), Span(longer).to_string()));
         parse(text, &[early, late].concat())
     }

@@ -4,20 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serf_sim::scenario::TAIL;
-use serf_sim_report::table::{PASSED, TOO_FEW, heading, is_named, optional, rank, table};
-use serf_sim_report::withheld::{WHY, WITHHELD, Withheld, legend};
+use serf_sim_report::table::{PASSED, TOO_FEW, columns, heading, is_named, optional, rank, table};
+use serf_sim_report::withheld::{WHY, WITHHELD, Withheld, cell, legend};
 use serf_sim_report::{Variation, variations};
 
 use crate::arguments::{jobs, values};
+use crate::distinct::Announcer;
 use crate::distribution::{Distribution, Numbers, share};
 use crate::failure::{Failed, repeat};
 use crate::output::print_json;
 use crate::pool::{Limits, run_all};
-use crate::seed_list::SeedList;
+use crate::seed_list::{self, SeedList};
 use crate::source::{Scenarios, Source, check_writable, first_ineffective, write};
 use crate::{BadInput, Verdict};
 
-/// Runs a scenario with several values of a key, over many seeds
+/// Compares settings: runs a scenario with several values of a key, over many seeds
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -26,10 +27,9 @@ pub(crate) struct Args {
     /// combinations
     #[arg(long, value_name = "KEY=A,B,...", value_parser = values, required = true)]
     vary: Vec<(String, Vec<String>)>,
-    /// The seeds that each value is run with
-    #[arg(long, value_name = "A..B,C", value_parser = SeedList::parse, default_value = "0..20")]
+    #[arg(long, help = seed_list::HELP, value_parser = SeedList::parse, default_value = "0..20")]
     seeds: SeedList,
-    /// Show only statistics whose name contains this text, such as `marked as failed`
+    /// Show all percentiles of the statistics whose name contains this text, such as `marked as failed`
     #[arg(long, value_name = "WORDS")]
     show: Vec<String>,
     /// Simulations to run in parallel (default: one per core)
@@ -45,6 +45,9 @@ pub(crate) struct Args {
 
 /// The maximum number of combinations. More are probably a mistake.
 const MAX_COMBINATIONS: usize = 1_000;
+
+/// The most combinations that the overview has side by side.
+const COLUMNS: usize = 6;
 
 /// The results for one combination of values.
 struct Point {
@@ -65,6 +68,7 @@ pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
         let seed = args.seeds.seed(nth % each);
         Ok((scenarios[(nth / each) as usize].of(seed)?, seed))
     };
+    let mut announcer = Announcer::default();
     let count = each.saturating_mul(points.len() as u64);
     let all = run_all(
         count,
@@ -73,7 +77,7 @@ pub(crate) fn sweep(args: &Args) -> Result<Verdict, BadInput> {
         |nth, trial, report| {
             let point = &mut points[(nth / each) as usize];
             if let Some(failed) = Failed::of(trial, &report, &point.arguments) {
-                failed.announce();
+                announcer.announce(&failed);
                 point.failed += 1;
             }
             point.numbers.add(&report);
@@ -189,14 +193,37 @@ impl Point {
         self.numbers.withheld().has(name)
     }
 
-    /// Returns the share of seeds in which a statistic occurred, followed by its `figures`.
-    fn cells(&self, name: &str, figures: Vec<Option<f64>>) -> Vec<String> {
+    /// Returns the share of seeds in which a statistic occurred, followed by its percentiles.
+    fn cells(&self, name: &str) -> Vec<String> {
         if self.withholds(name) {
             return vec![WITHHELD.to_owned()];
         }
         let mut cells = vec![share(self.seeds(name), self.numbers.seeds)];
-        cells.extend(figures.into_iter().map(optional));
+        cells.extend(self.resolved_tail(name).into_iter().map(optional));
         cells
+    }
+
+    /// Returns the median of a statistic, its maximum if that differs, and the share of seeds if only some had it.
+    fn summary(&self, name: &str) -> String {
+        let tail = self.tail(name);
+        let (median, most) = (optional(tail[0]), optional(tail[TAIL.len() - 1]));
+        let mut text = if median == most {
+            median
+        } else {
+            format!("{median} ({most})")
+        };
+        if (1..self.numbers.seeds).contains(&self.seeds(name)) {
+            text += &format!(" in {}", share(self.seeds(name), self.numbers.seeds));
+        }
+        cell(self.withholds(name), text)
+    }
+
+    fn passed(&self) -> String {
+        format!(
+            "{} of {}",
+            self.numbers.seeds - self.failed,
+            self.numbers.seeds
+        )
     }
 
     /// Returns the number of seeds in which a statistic occurred.
@@ -205,47 +232,62 @@ impl Point {
     }
 }
 
-/// Splits the statistics into those that vary between points and those that do not.
-fn differing<'a>(points: &[Point], names: &'a [String]) -> (Vec<&'a String>, Vec<&'a String>) {
+/// Returns the statistics that vary between points.
+fn differing<'a>(points: &[Point], names: &'a [String]) -> Vec<&'a String> {
     let shown = |point: &Point, name: &str| {
         (!point.withholds(name)).then(|| (point.seeds(name), point.tail(name)))
     };
     let first = |name: &str| points.first().map(|it| shown(it, name));
     let differs = |name: &&String| points.iter().any(|it| Some(shown(it, name)) != first(name));
-    names.iter().partition(differs)
+    names.iter().filter(differs).collect()
 }
 
-/// Prints one table per statistic, with one row per combination.
 fn print(args: &Args, points: &[Point], names: &[String]) {
-    let keys = || args.vary.iter().map(|(key, _)| key.as_str());
-    let rows = points.iter().map(|point| {
-        let seeds = point.numbers.seeds;
-        let passed = format!("{} of {seeds}", seeds - point.failed);
-        point.values.iter().cloned().chain([passed]).collect()
-    });
-    outln!("{}{PASSED}", table(keys().chain(["passed"]), rows));
-    let (differ, alike) = differing(points, names);
-    for name in differ {
-        let heads = keys()
-            .chain(["in seeds"])
-            .chain(TAIL.map(|(label, _)| label));
-        let rows = points.iter().map(|point| {
-            let cells = point.cells(name, point.resolved_tail(name));
-            [point.values.clone(), cells].concat()
-        });
-        out!("\n{}\n{}", heading(name), table(heads, rows));
+    if args.show.is_empty() {
+        print_overview(args, points, names);
+    } else {
+        print_percentiles(args, points, names);
     }
-    outln!("{TOO_FEW}");
-    if let (false, Some(point)) = (alike.is_empty(), points.first()) {
-        let row = |name: &String| {
-            let most = point.tail(name).pop().flatten();
-            [vec![heading(name)], point.cells(name, vec![most])].concat()
-        };
-        let heads = ["the same with all values", "in seeds", "most"];
-        out!("\n{}", table(heads, alike.into_iter().map(row)));
-    }
+    outln!("{PASSED}");
     let has_model = points.iter().any(|point| point.numbers.withheld().any());
     out!("{}", legend(has_model));
+}
+
+/// Prints a column for each combination, and a row for each statistic that occurred.
+fn print_overview(args: &Args, points: &[Point], names: &[String]) {
+    let has_occurred = |name: &&String| points.iter().any(|it| it.seeds(name) > 0);
+    for some in points.chunks(COLUMNS) {
+        let row = |name: &str, cell: &dyn Fn(&Point) -> String| {
+            Vec::from_iter([heading(name)].into_iter().chain(some.iter().map(cell)))
+        };
+        let keys = args.vary.iter().enumerate();
+        let mut rows =
+            Vec::from_iter(keys.map(|(nth, (key, _))| row(key, &|it| it.values[nth].clone())));
+        rows.push(row("passed", &Point::passed));
+        let names = names.iter().filter(has_occurred);
+        rows.extend(names.map(|name| row(name, &|it| it.summary(name))));
+        outln!("{}", columns(&rows));
+    }
+    outln!(
+        "A figure is the median (the maximum), in the share of seeds that had it. --show WORDS prints all percentiles."
+    );
+}
+
+/// Prints a table for each statistic, with a row for each combination.
+fn print_percentiles(args: &Args, points: &[Point], names: &[String]) {
+    for name in names {
+        let keys = args.vary.iter().map(|(key, _)| key.as_str());
+        let heads = keys
+            .chain(["passed", "in seeds"])
+            .chain(TAIL.map(|(label, _)| label));
+        let row = |it: &Point| [it.values.clone(), vec![it.passed()], it.cells(name)].concat();
+        outln!(
+            "{}\n{}",
+            heading(name),
+            table(heads, points.iter().map(row))
+        );
+    }
+    outln!("{TOO_FEW}");
 }
 
 /// The JSON output for one combination.
@@ -292,7 +334,7 @@ fn plot(args: &Args, points: &[Point], names: &[String]) -> String {
     };
     let others = &args.vary[..args.vary.len() - 1];
     let mut charts = Vec::new();
-    for name in differing(points, names).0 {
+    for name in differing(points, names) {
         for points in points.chunks(values.len()) {
             let pairs = others.iter().zip(&points[0].values);
             let pairs = pairs.map(|((key, _), value)| format!("{key}={value}"));

@@ -4,32 +4,44 @@ mod cases;
 mod watch;
 
 use serde::Serialize;
-use serf_sim::scenario::{Cluster, Report, Trial};
+use serde_json::json;
+use serf_sim::scenario::Report;
 use serf_sim_report::table::counted;
-use serf_sim_report::table::table;
-use serf_sim_report::withheld::{Withheld, cell, legend};
+use serf_sim_report::withheld::{Withheld, cell};
 
 use self::cases::{CALM, Roles};
 use self::watch::Watch;
-use super::load::measure;
-use super::{Args, Findings, with};
-use crate::gate::Gate;
-use crate::source::parse;
+use super::runner::{Findings, Method, Ran, Runs};
+use super::scenario::{Scenario, labelled};
+use super::table::{Cells, Table};
+use super::{Args, Benchmark};
+use crate::pool::Stop;
 use crate::{BadInput, Verdict};
 
-/// The smallest cluster that has bystanders besides the sick and the killed members.
-const FEWEST_NODES: usize = 10;
+pub(super) const BENCHMARK: Benchmark = Benchmark {
+    name: "bystanders",
+    about: "Detection and event latency among healthy members, while a few others are sick",
+    options: "ailments one-in overlap sick-root set beside jobs",
+    nodes: &[20, 100],
+    // A smaller cluster has no bystanders besides the sick and the killed members.
+    fewest_nodes: 10,
+    seeds: 1,
+    subject: |args| json!([args.bystanders, args.beside]),
+    method: &Method {
+        cases,
+        run,
+        is_serial: false,
+        rows,
+        tables: &[Table::new(Row::cells, LEGEND)],
+        plot: None,
+    },
+};
 
 /// The targets: the detection time in multiples of the calm one, and the 99th percentile of events.
 const MAX_SLOWDOWN: f64 = 1.5;
 const MAX_P99_MS: f64 = 200.0;
 const MAX_P99_MS_IF_LARGE: f64 = 400.0;
 const LARGE: usize = 1_000;
-
-const HEADS: [&str; 13] = [
-    "case", "nodes", "sick", "seed", "p50", "p99", "max", "asked", "detect", "false", "flaps",
-    "B/s", "verdict",
-];
 
 const LEGEND: &str = "
 Only what the healthy members, the bystanders, see of each other counts.
@@ -41,12 +53,10 @@ Only what the healthy members, the bystanders, see of each other counts.
   verdict        passed: no check failed, `false` is 0, `max` is finite, p99 is at most 200 ms (400 ms from 1,000 nodes
                  on), and `detect` is at most 1.5 times that of `calm`, in the median and in the slowest run.
                  Only a baseline judges the other figures.
-                 A missed target with --beside fails only its row
-";
+                 A missed target with --beside fails only its row";
 
 /// Options of `bench bystanders`.
 #[derive(Debug, Clone, Serialize, clap::Args)]
-#[command(next_help_heading = "For bystanders")]
 #[group(id = "bystanders")]
 pub(super) struct Options {
     /// Cases to run besides `calm`: far, jitter, lossy, small-mtu, flapping, thin, slow, stalling, starved,
@@ -64,18 +74,17 @@ pub(super) struct Options {
     sick_root: bool,
 }
 
-struct Job<'a> {
-    case: &'a str,
-    beside: Option<String>,
+struct Case {
+    name: String,
     one_in: u32,
     roles: Roles,
-    trial: Trial,
+    scenario: Scenario,
 }
 
 /// One run. A time is infinite, and null in JSON, if something never arrived.
 #[derive(Default, Serialize)]
-struct Row<'a> {
-    case: &'a str,
+struct Row {
+    case: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     beside: Option<String>,
     nodes: usize,
@@ -95,42 +104,32 @@ struct Row<'a> {
     withheld: Withheld,
 }
 
-pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
-    if args.plot.is_some() {
-        return Err(BadInput(
-            "bench bystanders does not support --plot".to_owned(),
-        ));
-    }
-    let jobs = jobs(args)?;
-    let mut findings = Findings::default();
-    let results = measure(args, &jobs, 1, &mut findings, |job, seed, stop| {
-        let watch = Box::new(Watch::new(&job.roles));
-        let (report, world) = job.trial.run_observed(seed, vec![watch], &mut |_| !stop());
-        let watch = world.find_check().filter(|_| !report.stopped)?;
-        Some(Ok((Row::of(job, &report, watch), report)))
-    })?;
+fn run(_: &Args, case: &Case, seed: u64, stop: &Stop<'_>) -> Ran<(Row, Report)> {
+    let watch = Box::new(Watch::new(&case.roles));
+    let ran = case.scenario.run(seed, vec![watch], stop);
+    Ok(ran.and_then(|(report, world)| Some((Row::of(case, &report, world.find_check()?), report))))
+}
+
+fn rows(runs: Runs<Case, (Row, Report)>, findings: &mut Findings) -> Vec<Row> {
     let mut rows = Vec::new();
     let mut calm_times = Vec::new();
-    for (job, runs) in jobs.iter().zip(results) {
+    for (case, runs) in runs {
         let mut times = Vec::from_iter(runs.iter().map(|(row, _)| row.detected_after));
         times.sort_by(f64::total_cmp);
-        if job.case == CALM {
+        if case.name == CALM {
             calm_times.clone_from(&times);
         }
         let calm = calm_reference(&times, &calm_times);
         for (mut row, report) in runs {
-            row.judge(&report, calm, &mut findings);
+            row.judge(&report, calm, findings);
             rows.push(row);
         }
     }
-    findings.conclude(args, gate, &rows, |rows| {
-        let has_model = rows.iter().any(|row| row.withheld.any());
-        table(HEADS, rows.iter().map(Row::cells)) + LEGEND + &legend(has_model)
-    })
+    rows
 }
 
 /// Returns the cases, each after the calm one that it is compared with.
-fn jobs(args: &Args) -> Result<Vec<Job<'_>>, BadInput> {
+fn cases(args: &Args) -> Result<Vec<Case>, BadInput> {
     let options = &args.bystanders;
     let mut names = vec![CALM];
     if options.ailments.is_empty() {
@@ -138,38 +137,28 @@ fn jobs(args: &Args) -> Result<Vec<Job<'_>>, BadInput> {
     }
     let given = options.ailments.iter().map(String::as_str);
     names.extend(given.filter(|name| *name != CALM));
-    let sizes: &[usize] = if options.sick_root {
-        &[100]
-    } else {
-        &[20, 100]
-    };
-    let mut jobs = Vec::new();
-    for &nodes in args.nodes_or(sizes) {
-        let most = Cluster::MOST;
-        if !(FEWEST_NODES..=most).contains(&nodes) {
-            return Err(BadInput(format!(
-                "--nodes is {nodes}, expected {FEWEST_NODES} to {most}"
-            )));
-        }
+    // The smaller of the default clusters has no root.
+    let skipped = usize::from(options.sick_root && args.nodes.is_empty());
+    let mut all = Vec::new();
+    for &nodes in &args.sizes[skipped..] {
         let root = options.sick_root.then(|| cases::root(nodes)).transpose()?;
         for &one_in in &options.one_in {
-            for (beside, keys) in args.variants() {
-                for &case in &names {
-                    let roles = Roles::of(case, nodes, one_in as usize, root, options.overlap)?;
-                    let trial = parse(&roles.scenario(nodes), &[&args.set, keys].concat());
-                    jobs.push(Job {
-                        case,
-                        beside: beside.clone(),
+            for variant in args.variants() {
+                for &name in &names {
+                    let roles = Roles::of(name, nodes, one_in as usize, root, options.overlap)?;
+                    let scenario = args.scenario(&roles.scenario(nodes), variant);
+                    all.push(Case {
+                        name: name.to_owned(),
                         one_in,
                         roles,
-                        trial: trial
-                            .map_err(|BadInput(what)| BadInput(format!("{case}: {what}")))?,
+                        scenario: scenario
+                            .map_err(|BadInput(what)| BadInput(format!("{name}: {what}")))?,
                     });
                 }
             }
         }
     }
-    Ok(jobs)
+    Ok(all)
 }
 
 /// Returns the calm time of detection with which the runs of a case are compared. Both lists ascend.
@@ -191,8 +180,8 @@ fn rank(times: &[f64], share: f64) -> f64 {
     times.get(index as usize).copied().unwrap_or(f64::INFINITY)
 }
 
-impl<'a> Row<'a> {
-    fn of(job: &Job<'a>, report: &Report, watch: &Watch) -> Self {
+impl Row {
+    fn of(case: &Case, report: &Report, watch: &Watch) -> Self {
         let latencies = watch.latencies();
         let [p50_ms, p99_ms, max_ms] = [0.5, 0.99, 1.0].map(|share| 1e3 * rank(&latencies, share));
         let detected_after = match watch.detections()[..] {
@@ -201,14 +190,14 @@ impl<'a> Row<'a> {
             _ => f64::INFINITY,
         };
         Self {
-            case: job.case,
-            beside: job.beside.clone(),
+            case: case.name.clone(),
+            beside: case.scenario.beside.clone(),
             nodes: report.nodes,
-            one_in: job.one_in,
-            sick: if job.case == CALM {
+            one_in: case.one_in,
+            sick: if case.name == CALM {
                 0
             } else {
-                job.roles.sick.len()
+                case.roles.sick.len()
             },
             seed: report.seed,
             p50_ms,
@@ -220,7 +209,7 @@ impl<'a> Row<'a> {
             flaps: watch.flaps(),
             bytes_per_node_per_second: report.bytes_per_node_per_second,
             verdict: "",
-            withheld: Withheld::of(&job.trial.model()),
+            withheld: case.scenario.withheld.clone(),
         }
     }
 
@@ -239,22 +228,15 @@ impl<'a> Row<'a> {
             let failure = format!("misses its targets: {}", missed.join("; "));
             findings.fail(format!("{case}, seed {}", self.seed), failure);
         }
-        for (name, unit, value) in [
-            ("median event latency", " [s]", self.p50_ms / 1e3),
-            ("p99 event latency", " [s]", self.p99_ms / 1e3),
-            ("nodes not asked", " [%]", 100.0 * (1.0 - self.asked)),
-            ("time to detect", " [s]", self.detected_after),
-            ("flaps per minute", "", self.flaps),
-            (
-                "bytes per node and second",
-                "",
-                self.bytes_per_node_per_second,
-            ),
+        for (name, value) in [
+            ("median event latency [s]", self.p50_ms / 1e3),
+            ("p99 event latency [s]", self.p99_ms / 1e3),
+            ("nodes not asked [%]", 100.0 * (1.0 - self.asked)),
+            ("time to detect [s]", self.detected_after),
+            ("flaps per minute", self.flaps),
+            ("bytes per node and second", self.bytes_per_node_per_second),
         ] {
-            findings.measure(
-                format!("{name}: {case}{unit}"),
-                value.is_finite().then_some(value),
-            );
+            findings.measure(name, &case, value);
         }
     }
 
@@ -292,24 +274,24 @@ impl<'a> Row<'a> {
     }
 
     fn label(&self) -> String {
-        self.case.to_owned() + &with(self.beside.as_deref())
+        labelled(&self.case, self.beside.as_deref())
     }
 
-    fn cells(&self) -> Vec<String> {
-        vec![
-            self.label(),
-            self.nodes.to_string(),
-            self.sick.to_string(),
-            self.seed.to_string(),
-            format!("{:.0}", self.p50_ms),
-            format!("{:.0}", self.p99_ms),
-            format!("{:.0}", self.max_ms),
-            format!("{} %", (100.0 * self.asked).floor()),
-            format!("{:.1}", self.detected_after),
-            cell(self.withheld.any(), self.false_failures.to_string()),
-            cell(self.withheld.any(), format!("{:.1}", self.flaps)),
-            format!("{:.0}", self.bytes_per_node_per_second),
-            self.verdict.to_owned(),
+    fn cells(&self) -> Cells {
+        cells![
+            "case" => self.label(),
+            "nodes" => self.nodes,
+            "sick" => self.sick,
+            "seed" => self.seed,
+            "p50" => self.p50_ms.round(),
+            "p99" => self.p99_ms.round(),
+            "max" => self.max_ms.round(),
+            "asked" => format!("{} %", (100.0 * self.asked).floor()),
+            "detect" => format!("{:.1}", self.detected_after),
+            "false" => cell(self.withheld.any(), self.false_failures.to_string()),
+            "flaps" => cell(self.withheld.any(), format!("{:.1}", self.flaps)),
+            "B/s" => self.bytes_per_node_per_second.round(),
+            "verdict" => self.verdict,
         ]
     }
 }
@@ -322,7 +304,7 @@ mod tests {
     #[test]
     fn the_targets_depend_on_the_calm_cluster_and_on_the_size() {
         let row = |nodes, detected_after, p99_ms| Row {
-            case: "far",
+            case: "far".to_owned(),
             nodes,
             detected_after,
             p99_ms,

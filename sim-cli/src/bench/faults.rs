@@ -1,29 +1,44 @@
 //! `serf-sim bench faults`: what users see during and after network faults of many shapes.
 
-mod cases;
+mod work;
 
 use serde::Serialize;
+use serde_json::json;
 use serf_sim::World;
+use serf_sim::scenario::Report;
 use serf_sim::scenario::model::{Impact, Period};
-use serf_sim::scenario::{Report, Trial};
 use serf_sim_report::sides::{latency, percent};
-use serf_sim_report::table::{number, table};
-use serf_sim_report::withheld::{Withheld, cell, legend};
+use serf_sim_report::table::number;
+use serf_sim_report::withheld::{Withheld, cell};
 
-pub(super) use self::cases::NAMES;
-use super::load::measure;
-use super::{Args, Findings, with};
-use crate::gate::Gate;
-use crate::source::parse;
+use super::runner::{Findings, Method, Ran, Runs};
+use super::scenario::{Scenario, labelled};
+use super::table::{Cells, Table};
+use super::{Args, Benchmark};
+use crate::pool::Stop;
+use crate::shapes::{self, Named, SHAPES};
 use crate::{BadInput, Verdict};
 
-/// The smallest cluster in which all shapes differ.
-const FEWEST_NODES: usize = 10;
+pub(super) const BENCHMARK: Benchmark = Benchmark {
+    name: "faults",
+    about: "Flaps, detection and the fate of all work during network faults of many shapes",
+    options: "shapes set beside jobs",
+    nodes: &[20, 200],
+    // In a smaller cluster, some shapes are alike.
+    fewest_nodes: 10,
+    seeds: 1,
+    subject: |args| json!([args.shapes, args.beside]),
+    method: &Method {
+        cases,
+        run,
+        is_serial: false,
+        rows,
+        tables: &[Table::new(Row::cells, LEGEND)],
+        plot: None,
+    },
+};
 
-const HEADS: [&str; 16] = [
-    "case", "nodes", "seed", "flaps", "detect", "event", "max", "write", "lost", "asked",
-    "replied", "acked", "B/s", "healed", "late", "verdict",
-];
+const DEFAULT: &str = "calm three-zones bridge no-udp flip-flop minority-3 tenth backlog";
 
 const LEGEND: &str = "
 Times are simulated seconds. Work counts at the nodes to which its sender has a path.
@@ -36,25 +51,22 @@ Times are simulated seconds. Work counts at the nodes to which its sender has a 
   healed   from the end of the fault until all views agree
   late     running members that are marked as failed after the fault, per node
   verdict  passed: no check failed, every event and write arrived, and so did over half of the responses and
-           acknowledgements. Only a baseline judges the other figures. A collapse with --beside fails only its row
-";
+           acknowledgements. Only a baseline judges the other figures. A collapse with --beside fails only its row";
 
 /// A run in which no more than this share of the responses or acknowledgements arrive has collapsed.
 const LEAST_SHARE: f64 = 0.5;
 
-struct Job<'a> {
-    case: &'a str,
-    beside: Option<String>,
-    trial: Trial,
-    withheld: Withheld,
+struct Case {
+    shape: &'static Named,
+    scenario: Scenario,
     /// The size of the smaller side of a split, or zero.
     minority: usize,
 }
 
 /// One run. A time is infinite, and null in JSON, if the work never arrived.
 #[derive(Serialize)]
-struct Row<'a> {
-    case: &'a str,
+struct Row {
+    case: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     beside: Option<String>,
     nodes: usize,
@@ -77,23 +89,47 @@ struct Row<'a> {
     withheld: Withheld,
 }
 
-pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
-    if args.plot.is_some() {
-        return Err(BadInput("bench faults does not support --plot".to_owned()));
+/// Returns the values of `--shapes`.
+pub(super) fn names() -> Vec<&'static str> {
+    SHAPES
+        .iter()
+        .map(|shape| shape.name)
+        .chain(["all"])
+        .collect()
+}
+
+fn cases(args: &Args) -> Result<Vec<Case>, BadInput> {
+    let shapes = match &args.shapes[..] {
+        [] => Vec::from_iter(DEFAULT.split(' ').filter_map(shapes::find)),
+        names if names.iter().any(|name| name == "all") => SHAPES.iter().collect(),
+        names => names.iter().filter_map(|it| shapes::find(it)).collect(),
+    };
+    let mut cases = Vec::new();
+    for shape in shapes {
+        for &nodes in &args.sizes {
+            let toml = work::model(shape, nodes).to_toml();
+            for variant in args.variants() {
+                cases.push(Case {
+                    shape,
+                    scenario: args.scenario(&toml, variant)?,
+                    minority: shape.minority(nodes),
+                });
+            }
+        }
     }
-    let jobs = jobs(args)?;
-    let mut findings = Findings::default();
-    let results = measure(args, &jobs, 1, &mut findings, |job, seed, stop| {
-        // A case with a fault replaces this recorder with its own.
-        let recorder = Box::new(Impact::default());
-        let (mut report, world) = job
-            .trial
-            .run_observed(seed, vec![recorder], &mut |_| !stop());
-        args.excuse_healing(&job.withheld, &mut report);
-        (!report.stopped).then(|| Ok((Row::of(job, &report, &world), report)))
-    })?;
+    Ok(cases)
+}
+
+fn run(_: &Args, case: &Case, seed: u64, stop: &Stop<'_>) -> Ran<(Row, Report)> {
+    // A case with a fault replaces this recorder with its own.
+    let recorder = Box::new(Impact::default());
+    let ran = case.scenario.run(seed, vec![recorder], stop);
+    Ok(ran.map(|(report, world)| (Row::of(case, &report, &world), report)))
+}
+
+fn rows(runs: Runs<Case, (Row, Report)>, findings: &mut Findings) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (row, report) in results.into_iter().flatten() {
+    for (row, report) in runs.into_iter().flat_map(|(_, runs)| runs) {
         let case = format!("{}, {} nodes", row.label(), row.nodes);
         findings.check(&case, &report);
         if let Some(collapse) = row.collapse().filter(|_| row.beside.is_none()) {
@@ -102,49 +138,17 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
                 format!("has collapsed: {collapse}"),
             );
         }
-        row.record(&case, &mut findings);
+        row.record(&case, findings);
         rows.push(row);
     }
-    findings.conclude(args, gate, &rows, |rows| {
-        let has_model = rows.iter().any(|row| row.withheld.any());
-        table(HEADS, rows.iter().map(Row::cells)) + LEGEND + &legend(has_model)
-    })
+    rows
 }
 
-fn jobs(args: &Args) -> Result<Vec<Job<'_>>, BadInput> {
-    let names = match &args.shapes[..] {
-        [] => cases::DEFAULT.to_vec(),
-        names if names.iter().any(|name| name == "all") => NAMES.to_vec(),
-        names => names.iter().map(String::as_str).collect(),
-    };
-    let mut jobs = Vec::new();
-    for name in names {
-        for &nodes in args.nodes_or(&[20, 200]) {
-            let most = serf_sim::scenario::Cluster::MOST;
-            if !(FEWEST_NODES..=most).contains(&nodes) {
-                return Err(BadInput(format!(
-                    "--nodes is {nodes}, expected {FEWEST_NODES} to {most}"
-                )));
-            }
-            let case = cases::Case::named(name, nodes);
-            let text = case.model(nodes).to_toml();
-            for (beside, keys) in args.variants() {
-                let trial = parse(&text, &[&args.set, keys].concat())?;
-                jobs.push(Job {
-                    case: name,
-                    beside,
-                    withheld: Withheld::of(&trial.model()),
-                    trial,
-                    minority: case.minority,
-                });
-            }
-        }
-    }
-    Ok(jobs)
-}
-
-impl<'a> Row<'a> {
-    fn of(job: &Job<'a>, report: &Report, world: &World) -> Self {
+impl Row {
+    fn of(case: &Case, report: &Report, world: &World) -> Self {
+        let Scenario {
+            beside, withheld, ..
+        } = &case.scenario;
         let of_first = |count: usize, when| {
             let nodes = Vec::from_iter(0..count.min(world.len()));
             let impact = world.find_check::<Impact>();
@@ -152,16 +156,16 @@ impl<'a> Row<'a> {
                 .and_then(|impact| impact.figures(world, 0, when, &nodes))
                 .unwrap_or_default()
         };
-        let when = if job.case == "calm" {
+        let when = if case.shape.name == "calm" {
             Period::Before
         } else {
             Period::During
         };
         let all = of_first(report.nodes, when);
-        let minority = of_first(job.minority, when);
+        let minority = of_first(case.minority, when);
         let mut row = Self {
-            case: job.case,
-            beside: job.beside.clone(),
+            case: case.shape.name,
+            beside: beside.clone(),
             nodes: report.nodes,
             seed: report.seed,
             flaps: all.flaps,
@@ -176,12 +180,12 @@ impl<'a> Row<'a> {
             asked: all.asked,
             replied: all.replied,
             // The model refuses all direct messages, because HashiCorp's agent has none.
-            acked: all.messages.completed().filter(|_| !job.withheld.any()),
+            acked: all.messages.completed().filter(|_| !withheld.any()),
             bytes_per_node_per_second: report.bytes_per_node_per_second,
             healed_after: report.converged_after,
             late: of_first(report.nodes, Period::After).failures,
             verdict: "",
-            withheld: job.withheld.clone(),
+            withheld: withheld.clone(),
         };
         row.verdict = Verdict::of(report.failure.is_none() && row.collapse().is_none()).label();
         row
@@ -202,66 +206,54 @@ impl<'a> Row<'a> {
     }
 
     fn label(&self) -> String {
-        self.case.to_owned() + &with(self.beside.as_deref())
+        labelled(self.case, self.beside.as_deref())
     }
 
     /// Records the figures that apply to the case for a baseline. In each of them, more is worse.
     fn record(&self, case: &str, findings: &mut Findings) {
         let or_never = |time: Option<f64>| time.unwrap_or(f64::INFINITY);
         let missing = |share: Option<f64>| share.map(|share| 100.0 * (1.0 - share));
-        for (name, unit, value) in [
-            ("flaps per node and minute", "", Some(self.flaps)),
-            (
-                "time to notice",
-                " [s]",
-                self.noticed.map(|_| or_never(self.noticed_after)),
-            ),
-            ("median event latency", " [s]", self.event_median),
-            ("longest event latency", " [s]", self.event_max),
-            ("longest write latency", " [s]", self.write_max),
-            ("lost events", "", Some(self.lost as f64)),
-            ("nodes not asked", " [%]", missing(self.asked)),
-            ("missing responses", " [%]", missing(self.replied)),
-            ("unacknowledged messages", " [%]", missing(self.acked)),
-            (
-                "bytes per node and second",
-                "",
-                Some(self.bytes_per_node_per_second),
-            ),
-            ("time to heal", " [s]", Some(or_never(self.healed_after))),
-            ("late failures per node", "", Some(self.late)),
+        let noticed_after = self.noticed.map(|_| or_never(self.noticed_after));
+        let bytes = self.bytes_per_node_per_second;
+        for (name, value) in [
+            ("flaps per node and minute", Some(self.flaps)),
+            ("time to notice [s]", noticed_after),
+            ("median event latency [s]", self.event_median),
+            ("longest event latency [s]", self.event_max),
+            ("longest write latency [s]", self.write_max),
+            ("lost events", Some(self.lost as f64)),
+            ("nodes not asked [%]", missing(self.asked)),
+            ("missing responses [%]", missing(self.replied)),
+            ("unacknowledged messages [%]", missing(self.acked)),
+            ("bytes per node and second", Some(bytes)),
+            ("time to heal [s]", Some(or_never(self.healed_after))),
+            ("late failures per node", Some(self.late)),
         ] {
             if let Some(value) = value {
-                findings.measure(
-                    format!("{name}: {case}{unit}"),
-                    value.is_finite().then_some(value),
-                );
+                findings.measure(name, case, value);
             }
         }
     }
 
-    fn cells(&self) -> Vec<String> {
-        vec![
-            self.label(),
-            self.nodes.to_string(),
-            self.seed.to_string(),
-            cell(self.withheld.any(), format!("{:.1}", self.flaps)),
-            self.noticed_after
-                .map_or_else(|| percent(self.noticed), number),
-            latency(self.event_median),
-            latency(self.event_max),
-            latency(self.write_max),
-            self.lost.to_string(),
-            percent(self.asked),
-            percent(self.replied),
-            percent(self.acked),
-            format!("{:.0}", self.bytes_per_node_per_second),
-            cell(
-                self.withheld.has_healing(),
-                latency(self.healed_after.or(Some(f64::INFINITY))),
-            ),
-            cell(self.withheld.any(), format!("{:.1}", self.late)),
-            self.verdict.to_owned(),
+    fn cells(&self) -> Cells {
+        let healed = latency(self.healed_after.or(Some(f64::INFINITY)));
+        cells![
+            "case" => self.label(),
+            "nodes" => self.nodes,
+            "seed" => self.seed,
+            "flaps" => cell(self.withheld.any(), format!("{:.1}", self.flaps)),
+            "detect" => self.noticed_after.map_or_else(|| percent(self.noticed), number),
+            "event" => latency(self.event_median),
+            "max" => latency(self.event_max),
+            "write" => latency(self.write_max),
+            "lost" => self.lost,
+            "asked" => percent(self.asked),
+            "replied" => percent(self.replied),
+            "acked" => percent(self.acked),
+            "B/s" => self.bytes_per_node_per_second.round(),
+            "healed" => cell(self.withheld.has_healing(), healed),
+            "late" => cell(self.withheld.any(), format!("{:.1}", self.late)),
+            "verdict" => self.verdict,
         ]
     }
 }

@@ -1,26 +1,51 @@
 //! `serf-sim bench healing`: the time that two sites take to heal, against the bandwidth between them.
 
 use serde::Serialize;
-use serf_sim::scenario::{Backlog, Healing, Trial, quantile};
+use serde_json::json;
+use serf_sim::scenario::{Backlog, Healing, quantile};
 use serf_sim_report::chart::plot::{Plot, Point};
-use serf_sim_report::table::{number, optional, table};
-use serf_sim_report::withheld::{Withheld, cell, legend};
+use serf_sim_report::table::{number, optional};
+use serf_sim_report::withheld::cell;
 
-use super::load::measure;
-use super::{Args, Findings, NOT_PLOTTED, check_nodes, with};
-use crate::gate::Gate;
-use crate::source::{parse, write};
-use crate::{BadInput, Verdict};
+use super::runner::{Findings, Method, Ran, Runs};
+use super::scenario::{NOT_PLOTTED, Scenario};
+use super::table::{Cells, Table};
+use super::{Args, Benchmark};
+use crate::BadInput;
+use crate::pool::Stop;
+
+pub(super) const BENCHMARK: Benchmark = Benchmark {
+    name: "healing",
+    about: "Time for two sites with a backlog to heal, against the bandwidth between them",
+    options: "bandwidths backlogs items set beside jobs",
+    nodes: &[12],
+    fewest_nodes: 2,
+    seeds: 3,
+    subject: |args| json!([args.healing, args.beside]),
+    method: &Method {
+        cases,
+        run,
+        is_serial: false,
+        rows,
+        tables: &[Table::new(Row::cells, LEGEND)],
+        plot: Some(("SVG", plot)),
+    },
+};
+
+const LEGEND: &str = "
+members, backlog: median seconds until all nodes are one cluster, and have both backlogs
+copies: bytes sent to the link until then, in multiples of one site's backlog
+limit: seconds that the link needs for one copy
+failures, missed: members marked as failed, and reports of missed events, in all seeds";
 
 /// Options of `bench healing`.
 #[derive(Debug, Clone, Serialize, clap::Args)]
-#[command(next_help_heading = "For healing")]
 #[group(id = "healing")]
 pub(super) struct Options {
     /// Bandwidths of the link between the sites, in kbit/s
     #[arg(long, value_name = "KBITS", value_delimiter = ',', default_value = "128,256,1000,10000,100000", value_parser = clap::value_parser!(u32).range(8..))]
     bandwidths: Vec<u32>,
-    /// What the sites have missed [default: all]
+    /// What the sites have missed; `busy` is events, and one more per second while they heal [default: all]
     #[arg(long, value_delimiter = ',')]
     backlogs: Vec<Kind>,
     /// Events or keys of 400 bytes at each site
@@ -30,11 +55,8 @@ pub(super) struct Options {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
 enum Kind {
-    /// User events
     Events,
-    /// User events, and one more per second while the sites heal
     Busy,
-    /// Keys of the cluster
     Keys,
 }
 
@@ -52,9 +74,7 @@ struct Case {
     series: String,
     kind: Kind,
     kbits: u32,
-    trial: Trial,
-    /// Whether all nodes are the model of HashiCorp's agent. The benchmark itself cuts the link.
-    is_withheld: bool,
+    scenario: Scenario,
 }
 
 impl Case {
@@ -65,8 +85,8 @@ impl Case {
 
 /// The results of one series at one bandwidth. Times are in seconds, and leave out the seeds that did not heal.
 #[derive(Serialize)]
-struct Row<'a> {
-    series: &'a str,
+struct Row {
+    series: String,
     kbits: u32,
     unhealed: usize,
     members: Vec<f64>,
@@ -82,57 +102,48 @@ struct Row<'a> {
     is_withheld: bool,
 }
 
-pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
-    let cases = cases(args)?;
-    let items = args.healing.items.into();
-    let mut findings = Findings::default();
-    let results = measure(args, &cases, 3, &mut findings, |case, seed, _| {
-        let bandwidth = case.bytes_per_second();
-        Some(
-            case.trial
-                .measure_healing(case.kind.backlog(), items, bandwidth, seed),
-        )
-    })?;
-    let mut rows = Vec::new();
-    for (case, runs) in cases.iter().zip(&results) {
-        runs.iter().for_each(|run| record(case, run, &mut findings));
-        rows.extend(Row::new(case, runs));
+fn run(args: &Args, case: &Case, seed: u64, _: &Stop<'_>) -> Ran<Healing> {
+    let (backlog, items) = (case.kind.backlog(), args.healing.items.into());
+    let ran = case
+        .scenario
+        .trial
+        .measure_healing(backlog, items, case.bytes_per_second(), seed);
+    ran.map(Some).map_err(|failure| BadInput(failure.found))
+}
+
+fn rows(runs: Runs<Case, Healing>, findings: &mut Findings) -> Vec<Row> {
+    for (case, runs) in &runs {
+        runs.iter().for_each(|run| record(case, run, findings));
     }
-    let verdict = findings.conclude(args, gate, &rows, summary)?;
-    if let Some(path) = &args.plot {
-        write(path, &plot(&rows, items))?;
-    }
-    Ok(verdict)
+    runs.iter()
+        .map(|(case, runs)| Row::new(case, runs))
+        .collect()
 }
 
 fn cases(args: &Args) -> Result<Vec<Case>, BadInput> {
     let options = &args.healing;
     let is_wanted = |kind: &Kind| options.backlogs.is_empty() || options.backlogs.contains(kind);
     let mut cases = Vec::new();
-    for &nodes in args.nodes_or(&[12]) {
-        check_nodes(nodes)?;
-        let scenario = format!(
+    for &nodes in &args.sizes {
+        let toml = format!(
             "lasts = '1h'
             cluster = {{ nodes = {nodes}, region_tags = true }}
             network.regions = {{ nodes = [{}, {}], distances = [['0s', '10ms'], ['10ms', '0s']] }}",
             nodes / 2,
             nodes - nodes / 2
         );
-        for (beside, keys) in args.variants() {
-            let trial = parse(&scenario, &[&args.set, keys].concat())?;
-            let is_withheld = Withheld::of(&trial.model()).any();
-            let with = with(beside.as_deref());
+        for variant in args.variants() {
+            let scenario = args.scenario(&toml, variant)?;
             for kind in [Kind::Events, Kind::Busy, Kind::Keys]
                 .into_iter()
                 .filter(is_wanted)
             {
                 let name = format!("{kind:?}").to_lowercase();
                 cases.extend(options.bandwidths.iter().map(|&kbits| Case {
-                    series: format!("{name}, {nodes} nodes{with}"),
+                    series: scenario.label(&format!("{name}, {nodes} nodes")),
                     kind,
                     kbits,
-                    trial: trial.clone(),
-                    is_withheld,
+                    scenario: scenario.clone(),
                 }));
             }
         }
@@ -143,20 +154,17 @@ fn cases(args: &Args) -> Result<Vec<Case>, BadInput> {
 /// Records one seed for the gate. One that does not heal fails the benchmark, unless that is withheld.
 fn record(case: &Case, run: &Healing, findings: &mut Findings) {
     let name = format!("{}, {} kbit/s", case.series, case.kbits);
-    if !is_healed(run) && !case.is_withheld {
+    if !is_healed(run) && !case.scenario.withheld.any() {
         findings.fail(name.clone(), "did not heal in ten minutes".to_owned());
     }
-    findings.measure(format!("time to one cluster: {name} [s]"), run.members);
-    findings.measure(
-        format!("time to the whole backlog: {name} [s]"),
-        run.backlog,
-    );
+    findings.measure("time to one cluster [s]", &name, run.members);
+    findings.measure("time to the whole backlog [s]", &name, run.backlog);
     for (what, count) in [
         ("bytes on the link", run.crossing_bytes),
         ("members marked as failed", run.failures),
         ("reports of missed events", run.missed),
     ] {
-        findings.measure(format!("{what}: {name}"), Some(count as f64));
+        findings.measure(what, &name, count as f64);
     }
 }
 
@@ -164,13 +172,12 @@ const fn is_healed(run: &Healing) -> bool {
     run.members.is_some() && run.backlog.is_some()
 }
 
-impl<'a> Row<'a> {
-    /// Returns `None` without a run.
-    fn new(case: &'a Case, runs: &[Healing]) -> Option<Self> {
-        let backlog_bytes = runs.first()?.backlog_bytes as f64;
+impl Row {
+    fn new(case: &Case, runs: &[Healing]) -> Self {
+        let backlog_bytes = runs[0].backlog_bytes as f64;
         let copies = |run: &Healing| run.crossing_bytes as f64 / backlog_bytes;
-        Some(Self {
-            series: &case.series,
+        Self {
+            series: case.series.clone(),
             kbits: case.kbits,
             unhealed: runs.iter().filter(|run| !is_healed(run)).count(),
             members: runs.iter().filter_map(|run| run.members).collect(),
@@ -179,42 +186,39 @@ impl<'a> Row<'a> {
             copies: runs.iter().map(copies).collect(),
             failures: runs.iter().map(|run| run.failures).sum(),
             missed: runs.iter().map(|run| run.missed).sum(),
-            is_withheld: case.is_withheld,
-        })
-    }
-
-    fn cells(&self) -> Vec<String> {
-        let measured = |text| cell(self.is_withheld, text);
-        let mut cells = vec![self.series.to_owned(), self.kbits.to_string()];
-        for samples in [&self.members, &self.backlog, &self.copies] {
-            cells.extend([0.5, 1.0].map(|share| measured(optional(quantile(samples, share)))));
+            is_withheld: case.scenario.withheld.any(),
         }
-        cells.push(number(self.limit));
-        cells.extend(
-            [self.unhealed as u64, self.failures, self.missed].map(|it| measured(it.to_string())),
-        );
-        cells
+    }
+
+    fn cells(&self) -> Cells {
+        let at = |samples, share| cell(self.is_withheld, optional(quantile(samples, share)));
+        let count = |count: u64| cell(self.is_withheld, count.to_string());
+        cells![
+            "" => self.series,
+            "kbit/s" => self.kbits,
+            "members" => at(&self.members, 0.5),
+            "max" => at(&self.members, 1.0),
+            "backlog" => at(&self.backlog, 0.5),
+            "max" => at(&self.backlog, 1.0),
+            "copies" => at(&self.copies, 0.5),
+            "max" => at(&self.copies, 1.0),
+            "limit" => number(self.limit),
+            "unhealed" => count(self.unhealed as u64),
+            "failures" => count(self.failures),
+            "missed" => count(self.missed),
+        ]
     }
 }
 
-fn summary(rows: &[Row<'_>]) -> String {
-    let heads = ",kbit/s,members,max,backlog,max,copies,max,limit,unhealed,failures,missed";
-    table(heads.split(','), rows.iter().map(Row::cells))
-        + "\nmembers, backlog: median seconds until all nodes are one cluster, and have both backlogs\n\
-           copies: bytes sent to the link until then, in multiples of one site's backlog\n\
-           limit: seconds that the link needs for one copy\n\
-           failures, missed: members marked as failed, and reports of missed events, in all seeds\n"
-        + &legend(rows.iter().any(|row| row.is_withheld))
-}
-
-fn plot(rows: &[Row<'_>], items: usize) -> String {
-    let point = |row: &Row<'_>| Point {
-        series: row.series.to_owned(),
+fn plot(args: &Args, rows: &[Row]) -> String {
+    let items = args.healing.items;
+    let point = |row: &Row| Point {
+        series: row.series.clone(),
         x: row.kbits.into(),
         values: vec![quantile(&row.backlog, 0.5), quantile(&row.members, 0.5)],
         hollow: row.unhealed > 0 || row.failures > 0,
     };
-    let limit = |row: &Row<'_>| Point {
+    let limit = |row: &Row| Point {
         series: "the link's limit".to_owned(),
         values: vec![Some(row.limit), None],
         hollow: false,

@@ -4,42 +4,70 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
+use serde_json::json;
 use serf_sim::lifeguard::{Anomaly, Experiment, Outcome, Variant};
 use serf_sim::scenario::quantile;
 use serf_sim_report::distributions;
-use serf_sim_report::table::percentile;
-use serf_sim_report::table::{seconds, table};
+use serf_sim_report::table::{percentile, seconds};
 
-use super::{Args, Findings, check_nodes};
-use crate::gate::Gate;
-use crate::pool::{Limits, Stop, spread};
-use crate::source::write;
-use crate::{BadInput, Verdict};
+use super::runner::{Findings, Method, Ran, Runs};
+use super::table::{Cells, Table};
+use super::{Args, Benchmark};
+use crate::BadInput;
+use crate::pool::Stop;
+
+pub(super) const BENCHMARK: Benchmark = Benchmark {
+    name: "lifeguard",
+    about: "The Lifeguard paper's experiment: the effect of each extension",
+    options: "anomaly concurrent stops runs jobs",
+    nodes: &[128],
+    fewest_nodes: 2,
+    seeds: 3,
+    subject: |args| json!(args.lifeguard),
+    method: &Method {
+        cases,
+        run,
+        is_serial: false,
+        rows,
+        tables: &[
+            Table {
+                title: "Repeated anomalies: false positives (FP), those at healthy members (FP-), and load\n",
+                ..Table::new(Row::totals_beside_the_paper, "")
+            },
+            Table {
+                title: "\nFP and FP- by the number of anomalous members\n",
+                ..Table::new(Row::by_concurrent, "")
+            },
+            Table {
+                title: "\nSingle anomaly: time until the first and the last healthy member detected it\n",
+                ..Table::new(Row::detection_times, "")
+            },
+        ],
+        plot: Some(("HTML", plot)),
+    },
+};
 
 /// Options of `bench lifeguard`.
 #[derive(Debug, Clone, Serialize, clap::Args)]
-pub(crate) struct Grid {
-    /// The kind of anomaly
-    #[arg(long, value_enum, default_value_t = What::Blocked, help_heading = "For lifeguard")]
+#[group(id = "lifeguard")]
+pub(super) struct Options {
+    /// Delay a member's messages while its timers run, as in the paper, or pause its whole process
+    #[arg(long, value_enum, default_value_t = What::Blocked)]
     anomaly: What,
     /// How many members are anomalous at a time
-    #[arg(long, value_delimiter = ',', default_values_t = [1, 4, 8, 16, 32], help_heading = "For lifeguard")]
+    #[arg(long, value_delimiter = ',', default_value = "1,4,8,16,32")]
     concurrent: Vec<usize>,
     /// Duration of each anomaly
-    #[arg(long, value_delimiter = ',', value_parser = humantime::parse_duration,
-        default_value = "2048ms,8192ms,16384ms,32768ms", help_heading = "For lifeguard")]
+    #[arg(long, value_delimiter = ',', value_parser = humantime::parse_duration, default_value = "2048ms,8192ms,16384ms,32768ms")]
     stops: Vec<Duration>,
     /// Healthy time between anomalies
-    #[arg(long, value_delimiter = ',', value_parser = humantime::parse_duration,
-        default_value = "4ms,64ms,1024ms,16384ms", help_heading = "For lifeguard")]
+    #[arg(long, value_delimiter = ',', value_parser = humantime::parse_duration, default_value = "4ms,64ms,1024ms,16384ms")]
     runs: Vec<Duration>,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, clap::ValueEnum)]
 enum What {
-    /// Messages are delayed in both directions while timers run, as in the paper
     Blocked,
-    /// The whole process is paused
     Paused,
 }
 
@@ -79,85 +107,69 @@ struct Row {
     first: Vec<f64>,
     /// The time until all healthy members detected it, if all did in time.
     full: Vec<f64>,
+    /// The totals of plain SWIM, and the paper's percentages of those.
+    #[serde(skip)]
+    references: [(u64, f64); 4],
 }
 
-pub(crate) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
-    let work = plan(args)?;
+/// Runs a seed, and returns it with its outcomes. A single anomaly gets several seeds of its own.
+fn run(_: &Args, case: &Experiment, seed: u64, _: &Stop<'_>) -> Ran<(u64, Vec<Outcome>)> {
+    let count = case.runs.map_or(ONCE_SEEDS, |_| 1);
+    let outcomes = (0..count).map(|nth| case.run(seed.wrapping_mul(count).wrapping_add(nth)));
+    let outcomes = outcomes.collect::<Result<_, _>>();
+    let outcomes = outcomes.inspect_err(|failure| errln!("{failure}")).ok();
+    Ok(outcomes.map(|outcomes| (seed, outcomes)))
+}
+
+fn rows(runs: Runs<Experiment, (u64, Vec<Outcome>)>, findings: &mut Findings) -> Vec<Row> {
     let mut rows = Variant::ALL.map(|variant| Row {
         variant: variant.name(),
         ..Row::default()
     });
-    let run = |nth: u64, _: &Stop<'_>| {
-        let (experiment, seed) = &work[nth as usize];
-        let outcome = experiment.run(*seed);
-        outcome.inspect_err(|failure| errln!("{failure}")).ok()
-    };
     let mut by_seed = BTreeMap::<_, Row>::new();
-    let limits = Limits::new(args.jobs, None);
-    let all = spread(work.len() as u64, limits, run, |bar, nth, outcome| {
-        let (experiment, seed) = &work[nth as usize];
+    for (experiment, runs) in runs {
         let variant = experiment.variant.name();
-        if let Some(row) = rows.iter_mut().find(|it| it.variant == variant) {
-            bar.set_message(row.variant);
-            row.add(experiment, &outcome);
+        for (seed, outcomes) in runs {
+            let of_variant = rows.iter_mut().filter(|row| row.variant == variant);
+            for row in of_variant.chain([by_seed.entry((variant, seed)).or_default()]) {
+                outcomes.iter().for_each(|it| row.add(&experiment, it));
+            }
         }
-        let seed = experiment.runs.map_or(seed / ONCE_SEEDS, |_| *seed);
-        by_seed
-            .entry((variant, seed))
-            .or_default()
-            .add(experiment, &outcome);
-    });
-    let mut findings = Findings::default();
-    if !all {
-        findings.stop_early();
-        errln!("the variants have different sample sizes");
     }
     for ((variant, _), row) in by_seed {
-        let detection = quantile(&row.first, 0.5);
-        findings.measure(format!("first detection: {variant} [s]"), detection);
-        for (what, count) in [
-            ("false positives", row.false_failures),
-            ("bytes", row.bytes),
-        ] {
-            findings.measure(format!("{what}: {variant}"), Some(count as f64));
-        }
+        findings.measure("first detection [s]", variant, quantile(&row.first, 0.5));
+        findings.measure("false positives", variant, row.false_failures as f64);
+        findings.measure("bytes", variant, row.bytes as f64);
     }
-    for row in &mut rows {
-        // Runs finish in arbitrary order.
+    let swim = rows[0].totals();
+    for (row, paper) in rows.iter_mut().zip(PAPER) {
         row.first.sort_by(f64::total_cmp);
         row.full.sort_by(f64::total_cmp);
+        row.references = std::array::from_fn(|nth| (swim[nth], paper[nth]));
     }
-    let verdict = findings.conclude(args, gate, &rows, tables)?;
-    if let Some(path) = &args.plot {
-        let lines = |of: fn(&Row) -> &[f64]| {
-            let lines = rows.iter().map(|row| (row.variant.to_owned(), of(row)));
-            lines.collect::<Vec<_>>()
-        };
-        let charts = [
-            (
-                "noticed by the first healthy member",
-                lines(|row| &row.first),
-            ),
-            ("noticed by the last healthy member", lines(|row| &row.full)),
-        ];
-        write(path, &distributions("serf-sim bench lifeguard", &charts))?;
-    }
-    Ok(verdict)
+    rows.into()
 }
 
-/// Returns all experiments with their seeds. The variant varies fastest, so that an interruption
-/// affects all variants equally.
-fn plan(args: &Args) -> Result<Vec<(Experiment, u64)>, BadInput> {
-    if !args.set.is_empty() {
-        return Err(BadInput("lifeguard has no scenario to --set".to_owned()));
-    }
-    let nodes = match args.nodes[..] {
-        [] => 128,
-        [nodes] => nodes,
-        _ => return Err(BadInput("lifeguard takes one --nodes".to_owned())),
+fn plot(_: &Args, rows: &[Row]) -> String {
+    let lines = |of: fn(&Row) -> &[f64]| {
+        Vec::from_iter(rows.iter().map(|row| (row.variant.to_owned(), of(row))))
     };
-    check_nodes(nodes)?;
-    let grid = &args.grid;
+    let charts = [
+        (
+            "noticed by the first healthy member",
+            lines(|row| &row.first),
+        ),
+        ("noticed by the last healthy member", lines(|row| &row.full)),
+    ];
+    distributions("serf-sim bench lifeguard", &charts)
+}
+
+/// Returns all experiments. The variant varies fastest, so that an interruption affects all variants about equally.
+fn cases(args: &Args) -> Result<Vec<Experiment>, BadInput> {
+    let [nodes] = args.sizes[..] else {
+        return Err(BadInput("lifeguard takes one --nodes".to_owned()));
+    };
+    let grid = &args.lifeguard;
     if let Some(wrong) = grid.concurrent.iter().find(|&&it| it < 1 || it >= nodes) {
         let accepted = nodes.saturating_sub(1);
         let text = format!("--concurrent is {wrong}, expected 1 to {accepted}");
@@ -172,10 +184,8 @@ fn plan(args: &Args) -> Result<Vec<(Experiment, u64)>, BadInput> {
         What::Blocked => Anomaly::Blocked,
         What::Paused => Anomaly::Paused,
     };
-    let mut work = Vec::new();
-    let seeds = args.seeds.unwrap_or(3) as u64;
     let per_seed = grid.stops.len() * grid.runs.len() + ONCE_SEEDS as usize;
-    let factors = [per_seed, grid.concurrent.len(), seeds as usize];
+    let factors = [per_seed, grid.concurrent.len(), args.seeds().len() as usize];
     let runs = factors
         .into_iter()
         .fold(Variant::ALL.len(), usize::saturating_mul);
@@ -184,32 +194,21 @@ fn plan(args: &Args) -> Result<Vec<(Experiment, u64)>, BadInput> {
             "that makes {runs} runs, expected {MAX_RUNS} at most: use fewer --seeds or values"
         )));
     }
-    let mut cell = |concurrent, stops, runs, seed| {
-        work.extend(Variant::ALL.map(|variant| {
-            let experiment = Experiment {
+    let repeated = |&stops| grid.runs.iter().map(move |&runs| (stops, Some(runs)));
+    let mut cases = Vec::new();
+    for &concurrent in &grid.concurrent {
+        for (stops, runs) in grid.stops.iter().flat_map(repeated).chain([(ONCE, None)]) {
+            cases.extend(Variant::ALL.map(|variant| Experiment {
                 nodes,
                 variant,
                 anomaly,
                 concurrent,
                 stops,
                 runs,
-            };
-            (experiment, seed)
-        }));
-    };
-    for &concurrent in &grid.concurrent {
-        for seed in 0..seeds {
-            for &stops in &grid.stops {
-                for &runs in &grid.runs {
-                    cell(concurrent, stops, Some(runs), seed);
-                }
-            }
-        }
-        for seed in 0..seeds * ONCE_SEEDS {
-            cell(concurrent, ONCE, None, seed);
+            }));
         }
     }
-    Ok(work)
+    Ok(cases)
 }
 
 impl Row {
@@ -240,60 +239,47 @@ impl Row {
             self.bytes,
         ]
     }
-}
 
-fn tables(rows: &[Row]) -> String {
-    let percent = |value: f64| format!("{value:.2} %");
-    let heads = [
-        "", "FP", "FP-", "messages", "MB", "FP", "paper", "FP-", "paper", "messages", "paper",
-        "bytes", "paper",
-    ];
-    let totals = rows.iter().zip(PAPER).map(|(row, paper)| {
-        let totals = row.totals();
-        let mut line = vec![row.variant.to_owned()];
-        line.extend(totals[..3].iter().map(u64::to_string));
-        line.push((row.bytes / 1_000_000).to_string());
-        for ((ours, swim), paper) in totals.into_iter().zip(rows[0].totals()).zip(paper) {
-            line.push(match swim {
+    fn totals_beside_the_paper(&self) -> Cells {
+        let mut cells = cells![
+            "" => self.variant,
+            "FP" => self.false_failures,
+            "FP-" => self.at_healthy,
+            "messages" => self.messages,
+            "MB" => self.bytes / 1_000_000,
+        ];
+        let totals = ["FP", "FP-", "messages", "bytes"]
+            .into_iter()
+            .zip(self.totals());
+        for ((name, ours), (swim, paper)) in totals.zip(self.references) {
+            let share = match swim {
                 0 => "-".to_owned(),
-                _ => percent(ours as f64 * 100.0 / swim as f64),
-            });
-            line.push(percent(paper));
+                _ => format!("{:.2} %", ours as f64 * 100.0 / swim as f64),
+            };
+            cells.extend(cells![name => share, "paper" => format!("{paper:.2} %")]);
         }
-        line
-    });
-    let totals = table(heads, totals);
+        cells
+    }
 
-    let counts = || rows[0].false_failures_by_concurrent.keys();
-    let heads = Vec::from_iter(counts().map(usize::to_string));
-    let by_count = rows.iter().map(|row| {
-        let by = |of: &BTreeMap<usize, u64>, count| of.get(count).copied().unwrap_or_default();
-        let cells = counts().map(|count| {
-            let all = by(&row.false_failures_by_concurrent, count);
-            format!("{all}, {}", by(&row.at_healthy_by_concurrent, count))
-        });
-        [row.variant.to_owned()].into_iter().chain(cells).collect()
-    });
-    let by_count = table(
-        [""].into_iter().chain(heads.iter().map(|it| &**it)),
-        by_count,
-    );
-
-    let heads = [
-        "", "noticed", "50 %", "99 %", "99.9 %", "by all", "50 %", "99 %", "99.9 %",
-    ];
-    let times = rows.iter().map(|row| {
-        let mut line = vec![row.variant.to_owned()];
-        for times in [&row.first, &row.full] {
-            line.push(format!("{} of {}", times.len(), row.once));
-            line.extend([0.5, 0.99, 0.999].map(|share| seconds(percentile(times, share))));
+    fn by_concurrent(&self) -> Cells {
+        let mut cells = cells!["" => self.variant];
+        for (count, all) in &self.false_failures_by_concurrent {
+            let at_healthy = self.at_healthy_by_concurrent[count];
+            cells.extend(cells![count => format!("{all}, {at_healthy}")]);
         }
-        line
-    });
-    format!(
-        "Repeated anomalies: false positives (FP), those at healthy members (FP-), and load\n{totals}\n\
-         FP and FP- by the number of anomalous members\n{by_count}\n\
-         Single anomaly: time until the first and the last healthy member detected it\n{}",
-        table(heads, times)
-    )
+        cells
+    }
+
+    fn detection_times(&self) -> Cells {
+        let mut cells = cells!["" => self.variant];
+        for (name, times) in [("noticed", &self.first), ("by all", &self.full)] {
+            cells.extend(cells![
+                name => format!("{} of {}", times.len(), self.once),
+                "50 %" => seconds(percentile(times, 0.5)),
+                "99 %" => seconds(percentile(times, 0.99)),
+                "99.9 %" => seconds(percentile(times, 0.999)),
+            ]);
+        }
+        cells
+    }
 }

@@ -3,23 +3,45 @@
 use std::time::Duration;
 
 use serde::Serialize;
+use serde_json::json;
 use serf_sim::scenario::{Load, LoadResult, Span, Trial, quantile};
 use serf_sim_report::chart::plot::{Plot, Point};
-use serf_sim_report::table::{number, resolves, table};
+use serf_sim_report::table::resolves;
 
-use super::{Args, Findings, check_nodes};
-use crate::arguments::{count, time};
-use crate::gate::Gate;
-use crate::pool::{Limits, Stop, spread};
-use crate::source::{parse, write};
-use crate::{BadInput, Verdict};
+use super::runner::{Findings, Method, Ran, Runs};
+use super::scenario::{Keys, key};
+use super::table::{Cells, Table};
+use super::{Args, Benchmark};
+use crate::BadInput;
+use crate::arguments::{count, pairs_text, time};
+use crate::pool::Stop;
+use crate::source::parse;
+
+pub(super) const BENCHMARK: Benchmark = Benchmark {
+    name: "load",
+    about: "Event latency and bytes against the event rate, beside plain gossip",
+    options: "rates senders duration payload no-gossip power-off warm-up latency loss memberlist regions distance \
+              untagged set beside jobs",
+    nodes: &[100],
+    fewest_nodes: 2,
+    seeds: 1,
+    subject: |args| json!([args.beside, args.load]),
+    method: &Method {
+        cases,
+        run,
+        is_serial: false,
+        rows,
+        tables: &[Table::new(Row::cells, "")],
+        plot: Some(("SVG", plot)),
+    },
+};
 
 /// The most events of one run, which keeps a record of each.
 const MAX_EVENTS: f64 = 1e7;
 
-/// Options of `bench load`.
+/// Options of `bench load`. Those of the cluster and its network also apply to `bench repair`.
 #[derive(Debug, Clone, Serialize, clap::Args)]
-#[command(next_help_heading = "For load (from --warm-up on, also for repair)")]
+#[group(id = "load")]
 pub(super) struct Options {
     /// Events per second in the whole cluster
     #[arg(long, value_delimiter = ',', default_value = "2,10,100,1000", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
@@ -82,19 +104,14 @@ struct Row {
     crossing_bytes_per_event: f64,
 }
 
-struct Case<'a> {
-    variant: &'a str,
+struct Case {
+    variant: String,
     trial: Trial,
     load: Load,
 }
 
 /// Returns the scenario that the options describe, with `extra` keys set last.
-pub(super) fn trial(
-    args: &Args,
-    nodes: usize,
-    extra: &[(String, String)],
-) -> Result<Trial, BadInput> {
-    check_nodes(nodes)?;
+pub(super) fn trial(args: &Args, nodes: usize, extra: &Keys) -> Result<Trial, BadInput> {
     let options = &args.load;
     let mut keys = Vec::new();
     let mut set = |key: &str, value: String| keys.push((key.to_owned(), value));
@@ -133,7 +150,7 @@ pub(super) fn trial(
     )
 }
 
-pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
+fn cases(args: &Args) -> Result<Vec<Case>, BadInput> {
     let options = &args.load;
     if options.duration.is_zero() {
         return Err(BadInput("--duration must be greater than zero".to_owned()));
@@ -148,15 +165,12 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
     }
     let mut variants = vec![("tree".to_owned(), Vec::new())];
     if !options.no_gossip {
-        let plain = vec![("config.gossip_burst".to_owned(), "0".to_owned())];
+        let plain = vec![key("config.gossip_burst", 0)];
         variants.push(("plain gossip".to_owned(), plain));
     }
-    variants.extend(
-        args.beside_label()
-            .map(|label| (label, args.beside.clone())),
-    );
+    variants.extend(pairs_text(&args.beside).map(|label| (label, args.beside.clone())));
     let mut cases = Vec::new();
-    for &nodes in args.nodes_or(&[100]) {
+    for &nodes in &args.sizes {
         for (variant, keys) in &variants {
             for &rate in &options.rates {
                 let mut load = Load::default();
@@ -166,68 +180,34 @@ pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
                 load.senders = options.senders;
                 load.payload = options.payload.into();
                 cases.push(Case {
-                    variant,
+                    variant: variant.clone(),
                     trial: trial(args, nodes, keys)?,
                     load,
                 });
             }
         }
     }
-    let mut findings = Findings::default();
-    let results = measure(args, &cases, 1, &mut findings, |case, seed, stop| {
-        case.trial.measure_load(&case.load, seed, stop).transpose()
-    })?;
-    let finished = cases
-        .iter()
-        .zip(&results)
-        .filter(|(_, runs)| !runs.is_empty());
-    let rows: Vec<Row> = finished.map(|(case, runs)| Row::new(case, runs)).collect();
-    for (case, runs) in cases.iter().zip(&results) {
-        for run in runs.chunks(1) {
-            Row::new(case, run).record(&mut findings);
-        }
-    }
-    let verdict = findings.conclude(args, gate, &rows, summary)?;
-    if let Some(path) = &args.plot {
-        let caption = format!(
-            "Simulated: {}-byte events for {}, links of {}, {} % packet loss. Below 100 events, p99 \
-             is the maximum.",
-            options.payload,
-            Span(options.duration),
-            Span(options.latency),
-            (options.loss * 1e4).round() / 100.0
-        );
-        write(path, &plot(&rows, &caption))?;
-    }
-    Ok(verdict)
+    Ok(cases)
 }
 
-/// Runs every case with every seed in parallel, and returns the results by case.
-pub(super) fn measure<C: Sync, R: Send>(
-    args: &Args,
-    cases: &[C],
-    default_seeds: usize,
-    findings: &mut Findings,
-    run: impl Fn(&C, u64, &Stop<'_>) -> Option<Result<R, serf_sim::Failure>> + Sync,
-) -> Result<Vec<Vec<R>>, BadInput> {
-    let seeds = args.seeds.unwrap_or(default_seeds) as u64;
-    let case = |nth: u64| (nth / seeds) as usize;
-    let mut results: Vec<_> = cases.iter().map(|_| Vec::new()).collect();
-    if !spread(
-        cases.len() as u64 * seeds,
-        Limits::new(args.jobs, None),
-        |nth, stop| run(&cases[case(nth)], nth % seeds, stop),
-        |_, nth, result| results[case(nth)].push(result),
-    ) {
-        findings.stop_early();
+fn run(_: &Args, case: &Case, seed: u64, stop: &Stop<'_>) -> Ran<LoadResult> {
+    let ran = case.trial.measure_load(&case.load, seed, stop);
+    ran.map_err(|failure| BadInput(failure.found))
+}
+
+fn rows(runs: Runs<Case, LoadResult>, findings: &mut Findings) -> Vec<Row> {
+    for (case, runs) in &runs {
+        for run in runs.chunks(1) {
+            Row::new(case, run).record(findings);
+        }
     }
-    let results: Result<_, serf_sim::Failure> =
-        results.into_iter().map(Result::from_iter).collect();
-    results.map_err(|failure| BadInput(failure.found))
+    runs.iter()
+        .map(|(case, runs)| Row::new(case, runs))
+        .collect()
 }
 
 impl Row {
-    fn new(case: &Case<'_>, runs: &[LoadResult]) -> Self {
+    fn new(case: &Case, runs: &[LoadResult]) -> Self {
         let sum = |field: fn(&LoadResult) -> u64| runs.iter().map(field).sum::<u64>();
         let millis: Vec<f64> = runs
             .iter()
@@ -245,7 +225,7 @@ impl Row {
                 .map_or(0.0, |&most| most as f64 / mean(run))
         };
         Self {
-            variant: case.variant.to_owned(),
+            variant: case.variant.clone(),
             nodes: case.trial.cluster.nodes,
             rate: case.load.rate,
             accepted,
@@ -273,45 +253,58 @@ impl Row {
     fn record(&self, findings: &mut Findings) {
         let case = format!("{}, {} nodes, {}/s", self.variant, self.nodes, self.rate);
         let seconds = |millis: Option<f64>| millis.map(|it| it / 1e3);
-        findings.measure(format!("median latency: {case} [s]"), seconds(self.p50_ms));
+        findings.measure("median latency [s]", &case, seconds(self.p50_ms));
         if let Some(p99) = seconds(self.resolved_p99()) {
-            findings.measure(format!("p99 latency: {case} [s]"), Some(p99));
+            findings.measure("p99 latency [s]", &case, p99);
         }
-        let bytes = self.bytes_per_event_and_node;
-        findings.measure(format!("bytes per event and node: {case}"), Some(bytes));
-        for (what, count) in [
-            ("lost", self.lost),
-            ("refused", self.refused),
-            ("reordered", self.out_of_order),
-            ("delivered twice", self.duplicates),
+        for (name, value) in [
+            ("bytes per event and node", self.bytes_per_event_and_node),
+            ("events lost", self.lost as f64),
+            ("events refused", self.refused as f64),
+            ("events reordered", self.out_of_order as f64),
+            ("events delivered twice", self.duplicates as f64),
         ] {
-            findings.measure(format!("events {what}: {case}"), Some(count as f64));
+            findings.measure(name, &case, value);
         }
+    }
+
+    fn cells(&self) -> Cells {
+        let millis = |ms: Option<f64>| ms.map_or("-".to_owned(), |ms| format!("{ms:.1}"));
+        let mut cells = cells![
+            "" => self.variant,
+            "nodes" => self.nodes,
+            "events/s" => self.rate,
+            "accepted" => self.accepted,
+            "refused" => self.refused,
+            "lost" => self.lost,
+            "reordered" => self.out_of_order,
+            "twice" => self.duplicates,
+            "p50 ms" => millis(self.p50_ms),
+            "p99 ms" => millis(self.resolved_p99()),
+            "max ms" => millis(self.max_ms),
+            "B/event/node" => self.bytes_per_event_and_node.round(),
+            "busiest/mean" => format!("{:.1}", self.busiest_over_mean),
+        ];
+        if self.crossing_bytes_per_event > 0.0 {
+            cells.extend(cells![
+                "crossings/event" => format!("{:.1}", self.crossings_per_event),
+                "crossing B/event" => self.crossing_bytes_per_event.round(),
+            ]);
+        }
+        cells
     }
 }
 
-fn summary(rows: &[Row]) -> String {
-    let heads = ",nodes,events/s,accepted,refused,lost,reordered,twice,p50 ms,p99 ms,max ms,\
-                 B/event/node,busiest/mean,crossings/event,crossing B/event";
-    // The last two columns are about regions.
-    let regions = rows.iter().any(|row| row.crossing_bytes_per_event > 0.0);
-    let shown = heads.split(',').count() - if regions { 0 } else { 2 };
-    let cells = |row: &Row| {
-        let mut line = vec![row.variant.clone(), row.nodes.to_string()];
-        let sent = [row.rate.into(), row.accepted, row.refused];
-        let wrong = [row.lost, row.out_of_order, row.duplicates];
-        line.extend(sent.iter().chain(&wrong).map(u64::to_string));
-        let millis = |ms: Option<f64>| ms.map_or("-".to_owned(), |ms| format!("{ms:.1}"));
-        line.extend([row.p50_ms, row.resolved_p99(), row.max_ms].map(millis));
-        line.push(number(row.bytes_per_event_and_node.round()));
-        line.extend([row.busiest_over_mean, row.crossings_per_event].map(|it| format!("{it:.1}")));
-        line.push(number(row.crossing_bytes_per_event.round()));
-        line[..shown].to_vec()
-    };
-    table(heads.split(',').take(shown), rows.iter().map(cells))
-}
-
-fn plot(rows: &[Row], caption: &str) -> String {
+fn plot(args: &Args, rows: &[Row]) -> String {
+    let options = &args.load;
+    let caption = format!(
+        "Simulated: {}-byte events for {}, links of {}, {} % packet loss. Below 100 events, p99 \
+         is the maximum.",
+        options.payload,
+        Span(options.duration),
+        Span(options.latency),
+        (options.loss * 1e4).round() / 100.0
+    );
     let point = |row: &Row| Point {
         series: format!("{}, {} nodes", row.variant, row.nodes),
         x: row.rate.into(),
@@ -326,7 +319,7 @@ fn plot(rows: &[Row], caption: &str) -> String {
             ("Bytes sent per event and node", &["B", "kB"]),
         ],
         points: rows.iter().map(point).collect(),
-        caption,
+        caption: &caption,
         hollow: "some events were lost, and the time covers the rest",
     }
     .svg()

@@ -5,16 +5,41 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use serde::Serialize;
+use serde_json::json;
 use serf_sim::scenario::{Report, quantile};
 use serf_sim_report::chart::plot::{Plot, Point};
-use serf_sim_report::table::{optional, table};
-use serf_sim_report::withheld::{Withheld, cell, legend};
+use serf_sim_report::table::optional;
+use serf_sim_report::withheld::cell;
 
-use super::{Args, Findings, NOT_PLOTTED, check_nodes, with};
-use crate::gate::Gate;
+use super::runner::{Findings, Method, Ran, Runs};
+use super::scenario::{NOT_PLOTTED, Scenario, labelled};
+use super::table::{Cells, Table};
+use super::{Args, Benchmark};
+use crate::pool::Stop;
 use crate::resources::Resources;
-use crate::source::{Source, write};
-use crate::{BadInput, Verdict, interrupt};
+use crate::source::Source;
+use crate::{BadInput, interrupt};
+
+pub(super) const BENCHMARK: Benchmark = Benchmark {
+    name: "membership",
+    about: "Time to agree, traffic, CPU time and memory of failures, partitions and churn",
+    options: "cases set beside",
+    nodes: &[100, 300, 1_000],
+    fewest_nodes: 2,
+    seeds: 1,
+    subject: |args| match args.beside[..] {
+        [] => json!(args.cases),
+        _ => json!([args.cases, args.beside]),
+    },
+    method: &Method {
+        cases,
+        run,
+        is_serial: true,
+        rows,
+        tables: &[Table::new(Row::cells, "")],
+        plot: Some(("SVG", plot)),
+    },
+};
 
 const CHURN: &str = r#"work.0={every="500ms", until="60s", churn={nodes="all", away="10s"}}"#;
 const EVENTS: &str = r#"work.1={every="1s", event.payload=100}"#;
@@ -25,10 +50,10 @@ const TENTH: &str = r#"fault.0={at="5s", power_off.nodes="10%"}"#;
 
 /// A name, the number of status changes that each of n nodes learns, and overrides of a minute's
 /// rest.
-type Case = (&'static str, fn(usize) -> usize, &'static [&'static str]);
+type Change = (&'static str, fn(usize) -> usize, &'static [&'static str]);
 
 /// The first is the baseline for traffic, and always runs.
-pub(super) const CASES: [Case; 8] = [
+pub(super) const CASES: [Change; 8] = [
     ("idle", |_| 1, &[]),
     ("one-crash", |_| 1, &[CRASH]),
     ("one-power-off", |_| 1, &[POWER_OFF]),
@@ -42,6 +67,13 @@ pub(super) const CASES: [Case; 8] = [
     ("churn", |_| 240, &["lasts=120s", CHURN]),
     ("churn-events", |_| 240, &["lasts=120s", CHURN, EVENTS]),
 ];
+
+struct Case {
+    change: &'static Change,
+    /// What the process of a run is told.
+    source: Source,
+    scenario: Scenario,
+}
 
 /// The medians of one case and size over all seeds.
 #[derive(Serialize)]
@@ -65,87 +97,58 @@ struct Row {
     is_withheld: bool,
 }
 
-pub(super) fn bench(args: &Args, gate: &Gate<'_>) -> Result<Verdict, BadInput> {
-    if args.jobs.is_some() {
-        return Err(BadInput(
-            "bench membership does not support --jobs".to_owned(),
-        ));
-    }
+fn cases(args: &Args) -> Result<Vec<Case>, BadInput> {
     let wanted =
         |name| args.cases.is_empty() || name == "idle" || args.cases.iter().any(|it| it == name);
-    let mut work = Vec::new();
-    for &nodes in args.nodes_or(&[100, 300, 1_000]) {
-        check_nodes(nodes)?;
-        for (beside, keys) in args.variants() {
-            for case in CASES.iter().filter(|it| wanted(it.0)) {
-                let own = ["cluster.joined=true", "lasts=60s"].iter().chain(case.2);
+    let mut cases = Vec::new();
+    for &nodes in &args.sizes {
+        for variant in args.variants() {
+            for change in CASES.iter().filter(|it| wanted(it.0)) {
+                let own = ["cluster.joined=true", "lasts=60s"].iter().chain(change.2);
                 let own = own.filter_map(|it| crate::arguments::pair(it).ok());
                 let source = Source {
                     scenario: Some("calm".to_owned()),
                     nodes: Some(nodes),
-                    set: own.chain([&args.set, keys].concat()).collect(),
+                    set: own.chain([&args.set, variant].concat()).collect(),
                     faults: Vec::new(),
                 };
-                let withheld = Withheld::of(&source.load()?.of(0)?.model());
-                work.push((case, beside.clone(), source, withheld));
+                let scenario = args.variant_of(source.load()?.of(0)?, variant);
+                cases.push(Case {
+                    change,
+                    source,
+                    scenario,
+                });
             }
         }
     }
-    interrupt::watch();
+    Ok(cases)
+}
+
+fn rows(runs: Runs<Case, (Report, Resources)>, findings: &mut Findings) -> Vec<Row> {
     let mut rows: Vec<Row> = Vec::new();
-    let mut findings = Findings::default();
-    let ended = work
-        .iter()
-        .try_for_each(|(case, beside, source, withheld)| {
-            let nodes = source.nodes.unwrap_or_default();
-            let name = format!("{}, {nodes} nodes{}", case.0, with(beside.as_deref()));
-            errln!("{} of {}: {name}", rows.len() + 1, work.len());
-            let runs = (0..args.seeds.unwrap_or(1)).map(|seed| run(args, source, seed));
-            let mut runs = runs.collect::<Result<Vec<_>, _>>()?;
-            for (report, _) in &mut runs {
-                args.excuse_healing(withheld, report);
-                findings.check(&name, report);
-                findings.measure(format!("agreed after: {name} [s]"), report.converged_after);
-                let bytes = Some(report.bytes_per_node_per_second);
-                findings.measure(format!("bytes per node and second: {name}"), bytes);
-            }
-            let idle = rows
-                .iter()
-                .rfind(|it| it.case == "idle" && case.0 != "idle");
-            rows.push(Row {
-                beside: beside.clone(),
-                is_withheld: withheld.has_healing(),
-                ..Row::new(case, nodes, &runs, idle)
-            });
-            Ok(())
-        });
-    if ended.is_err() {
-        findings.stop_early();
+    for (case, runs) in runs {
+        let (change, nodes) = (case.change.0, case.scenario.nodes());
+        let name = case.scenario.label(&format!("{change}, {nodes} nodes"));
+        for (report, _) in &runs {
+            findings.check(&name, report);
+            findings.measure("agreed after [s]", &name, report.converged_after);
+            findings.measure(
+                "bytes per node and second",
+                &name,
+                report.bytes_per_node_per_second,
+            );
+        }
+        let idle = rows
+            .iter()
+            .rfind(|it| it.case == "idle" && change != "idle");
+        rows.push(Row::new(&case, &runs, idle));
     }
-    let verdict = findings.conclude(args, gate, &rows, |rows| {
-        let heads = [
-            "",
-            "nodes",
-            "agreed s",
-            "B/node/s",
-            "extra kB/node",
-            "B/change",
-            "CPU s",
-            "MiB",
-        ];
-        table(heads, rows.iter().map(Row::cells)) + &legend(rows.iter().any(|row| row.is_withheld))
-    })?;
-    if let Some(path) = &args.plot {
-        write(path, &plot(&rows))?;
-    }
-    match ended {
-        Err(error) if !interrupt::requested() => Err(error),
-        _ => Ok(verdict),
-    }
+    rows
 }
 
 /// Runs one seed in a process of its own, whose peak memory is that of this run alone.
-fn run(args: &Args, source: &Source, seed: usize) -> Result<(Report, Resources), BadInput> {
+fn run(args: &Args, case: &Case, seed: u64, _: &Stop<'_>) -> Ran<(Report, Resources)> {
+    let source = &case.source;
     let failed = |why| {
         BadInput(format!(
             "the run did not finish ({why}); later ones were skipped"
@@ -171,7 +174,9 @@ fn run(args: &Args, source: &Source, seed: usize) -> Result<(Report, Resources),
     let report = serde_json::from_slice(&output).ok();
     let report = report.filter(|it: &Report| !it.stopped && !interrupt::requested());
     let result = report.zip(serde_json::from_slice(&output).ok());
-    result.ok_or_else(|| failed(status.to_string()))
+    let (mut report, resources) = result.ok_or_else(|| failed(status.to_string()))?;
+    case.scenario.excuse_healing(&mut report);
+    Ok(Some((report, resources)))
 }
 
 /// Runs a command, and ends it if this process is interrupted. SIGTERM may not reach both.
@@ -193,7 +198,8 @@ fn output_of(command: &mut Command) -> io::Result<(ExitStatus, Vec<u8>)> {
 }
 
 impl Row {
-    fn new(case: &Case, nodes: usize, runs: &[(Report, Resources)], idle: Option<&Self>) -> Self {
+    fn new(case: &Case, runs: &[(Report, Resources)], idle: Option<&Self>) -> Self {
+        let nodes = case.scenario.nodes();
         let median = |of: fn(&(Report, Resources)) -> Option<f64>| {
             quantile(&runs.iter().map(of).collect::<Option<Vec<_>>>()?, 0.5)
         };
@@ -201,45 +207,41 @@ impl Row {
         let seconds = median(|it| Some(it.0.simulated - it.0.began_at)).unwrap_or_default();
         let extra = (rate - idle.map_or(rate, |it| it.bytes_per_node_per_second)) * seconds;
         Self {
-            case: case.0,
-            beside: None,
+            case: case.change.0,
+            beside: case.scenario.beside.clone(),
             nodes,
             agreed_after: median(|it| it.0.converged_after),
             bytes_per_node_per_second: rate,
             extra_bytes_per_node: extra,
-            bytes_per_change: extra / case.1(nodes) as f64,
+            bytes_per_change: extra / case.change.1(nodes) as f64,
             cpu_seconds: median(|it| it.1.cpu_seconds),
             peak_memory_bytes: median(|it| Some(it.1.peak_memory_bytes? as f64)),
             failed: runs.iter().filter(|it| it.0.failure.is_some()).count(),
-            is_withheld: false,
+            is_withheld: case.scenario.withheld.has_healing(),
         }
     }
 
-    fn cells(&self) -> Vec<String> {
-        let agreed = cell(self.is_withheld, optional(self.agreed_after));
-        let numbers = [
-            Some(self.bytes_per_node_per_second.round()),
-            Some(self.extra_bytes_per_node / 1e3),
-            Some(self.bytes_per_change.round()),
-            self.cpu_seconds,
-            self.peak_memory_bytes.map(|it| (it / 1_048_576.0).round()),
-        ];
-        let name = format!(
-            "{}{}{}",
-            self.case,
-            with(self.beside.as_deref()),
-            if self.failed > 0 { " (FAILED)" } else { "" }
-        );
-        [name, self.nodes.to_string(), agreed]
-            .into_iter()
-            .chain(numbers.map(optional))
-            .collect()
+    fn label(&self) -> String {
+        labelled(self.case, self.beside.as_deref())
+    }
+
+    fn cells(&self) -> Cells {
+        cells![
+            "" => self.label() + if self.failed > 0 { " (FAILED)" } else { "" },
+            "nodes" => self.nodes,
+            "agreed s" => cell(self.is_withheld, optional(self.agreed_after)),
+            "B/node/s" => self.bytes_per_node_per_second.round(),
+            "extra kB/node" => optional(Some(self.extra_bytes_per_node / 1e3)),
+            "B/change" => self.bytes_per_change.round(),
+            "CPU s" => optional(self.cpu_seconds),
+            "MiB" => optional(self.peak_memory_bytes.map(|it| (it / 1_048_576.0).round())),
+        ]
     }
 }
 
-fn plot(rows: &[Row]) -> String {
+fn plot(_: &Args, rows: &[Row]) -> String {
     let point = |row: &Row| Point {
-        series: row.case.to_owned() + &with(row.beside.as_deref()),
+        series: row.label(),
         x: row.nodes as f64,
         values: vec![
             row.agreed_after

@@ -3,14 +3,16 @@
 //! The simulator reads no files, so both tables become ordinary keys before it parses the scenario. Whatever is
 //! written from that scenario therefore needs no other file.
 //!
-//! - `sheet`, `numbers`: a CSV file and its cells, however a spreadsheet has saved them
+//! - `sheet`, `numbers`, `dates`, `times`: a CSV file and its cells, however a spreadsheet has saved them
 //! - `round_trips`: becomes `network.regions`
 //! - `outages`: becomes one fault for each row
 
+mod dates;
 mod numbers;
 mod outages;
 mod round_trips;
 mod sheet;
+mod times;
 
 use std::path::Path;
 
@@ -55,9 +57,12 @@ pub(crate) fn inline(
     if data.is_empty() {
         return Ok((text, others));
     }
-    // The data depends on these two, so they apply first.
+    // The data depends on these keys, so they apply first.
+    let needed = ["lasts", "expect", "expect.detected_within", "expect.except"];
     for (key, value) in &others {
-        if key == "lasts" || key == "cluster.nodes" && !scenario.contains_key("member") {
+        if needed.contains(&key.as_str())
+            || key == "cluster.nodes" && !scenario.contains_key("member")
+        {
             set(&mut scenario, key, value)?;
         }
     }

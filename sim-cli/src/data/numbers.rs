@@ -1,6 +1,4 @@
-//! The numbers and times in the cells of a sheet, with a decimal point or a decimal comma.
-
-use std::time::UNIX_EPOCH;
+//! The numbers and lengths of time in the cells of a sheet, with a decimal point or a decimal comma.
 
 use serde::Deserialize;
 
@@ -24,17 +22,37 @@ impl TryFrom<String> for Unit {
 }
 
 impl Unit {
+    pub(super) const MILLISECOND: Self = Self { seconds: 1e-3 };
+
     fn named(name: &str) -> Option<Self> {
+        let name = name.to_lowercase().replace(['µ', 'μ'], "u");
+        // `humantime` knows these only by their abbreviations.
+        let prefixes = [("milli", "ms"), ("micro", "us"), ("nano", "ns")];
+        let is_long = |prefix| {
+            matches!(
+                name.strip_prefix(prefix),
+                Some("s" | "sec" | "secs" | "second" | "seconds")
+            )
+        };
+        let short = prefixes.into_iter().find(|(prefix, _)| is_long(*prefix));
+        let name = short.map_or(&*name, |(_, short)| short);
         let is_word = name.chars().all(char::is_alphabetic);
-        let time = humantime::parse_duration(&format!("1{}", name.to_lowercase()));
+        let time = humantime::parse_duration(&format!("1{name}"));
         let seconds = time.ok().filter(|_| is_word)?.as_secs_f64();
         Some(Self { seconds })
     }
 
-    /// Returns the unit that ends the name of a column, as in `start_day` or `RTT (ms)`.
-    pub(super) fn of_column(name: &str) -> Option<Self> {
-        let mut words = name.split(|c: char| !c.is_alphabetic());
-        Self::named(words.rfind(|word| !word.is_empty())?)
+    /// Returns the units among the words of a column's name, as in `start_day`, `rttMs` or `RTT (ms), avg`.
+    pub(super) fn of_column(name: &str) -> Vec<Self> {
+        let mut spaced = String::new();
+        for letter in name.chars() {
+            if letter.is_uppercase() && spaced.ends_with(char::is_lowercase) {
+                spaced.push(' ');
+            }
+            spaced.push(letter);
+        }
+        let words = spaced.split(|c: char| !c.is_alphabetic());
+        words.filter_map(Self::named).collect()
     }
 }
 
@@ -44,15 +62,6 @@ pub(super) struct Notation {
     decimal: char,
 }
 
-/// A time in a cell, in seconds.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Time {
-    /// A length of time, or a time from an unknown origin.
-    Relative(f64),
-    /// A date, since 1970.
-    Date(f64),
-}
-
 impl Notation {
     /// Finds the decimal mark of these columns, unless it is `given`. Refuses to guess whether `1,234` is more than a thousand.
     pub(super) fn of(
@@ -60,14 +69,10 @@ impl Notation {
         columns: &[usize],
         given: Option<char>,
     ) -> Result<Self, BadInput> {
-        let cells = || {
-            let rows = sheet.rows.iter();
-            rows.flat_map(|row| columns.iter().map(move |&column| (row, column)))
-        };
         let [point, comma] = ['.', ','].map(|decimal| Self { decimal });
         let mut ambiguous = None;
         let mut found = given;
-        for (row, column) in cells().take_while(|_| given.is_none()) {
+        for (row, column) in sheet.cells(columns).take_while(|_| given.is_none()) {
             match (
                 point.number(row.cell(column)),
                 comma.number(row.cell(column)),
@@ -116,29 +121,14 @@ impl Notation {
         number.filter(|number| number.is_finite() && *number >= 0.0)
     }
 
-    /// Reads a number in `unit`, a time with its own unit such as `79 ms`, or a date in UTC.
-    pub(super) fn time(self, cell: &str, unit: Option<Unit>) -> Result<Time, &'static str> {
-        if let Some(number) = self.number(cell) {
-            let unit = unit.ok_or("a time with its unit, or the key `unit` in the scenario")?;
-            return Ok(Time::Relative(number * unit.seconds));
-        }
+    /// Reads the seconds of a number in `unit`, or of a time with its own unit, such as `79 ms`.
+    pub(super) fn seconds(self, cell: &str, unit: Option<Unit>) -> Option<f64> {
         let digits = cell.trim_end_matches(char::is_alphabetic);
-        if let Some((number, unit)) = self
-            .number(digits.trim())
-            .zip(Unit::named(&cell[digits.len()..]))
-        {
-            return Ok(Time::Relative(number * unit.seconds));
-        }
-        // A spreadsheet leaves out the seconds, or the whole time of day.
-        let dates = ["", ":00", " 00:00:00"]
-            .map(|rest| humantime::parse_rfc3339_weak(&format!("{cell}{rest}")));
-        let since = dates
-            .into_iter()
-            .flatten()
-            .find_map(|date| date.duration_since(UNIX_EPOCH).ok());
-        since
-            .map(|since| Time::Date(since.as_secs_f64()))
-            .ok_or("a number that is not negative, or a date in UTC such as 2026-07-02 14:30:00")
+        let unit = match &cell[digits.len()..] {
+            "" => unit,
+            own => Unit::named(own),
+        };
+        Some(self.number(digits.trim())? * unit?.seconds)
     }
 }
 
@@ -166,13 +156,19 @@ mod tests {
     }
 
     #[test]
-    fn times_have_a_unit_or_are_dates() {
-        let read = |cell, unit| Notation { decimal: '.' }.time(cell, unit).ok();
-        let day = Unit::of_column("Start (days)");
-        assert_eq!(read("0.5", day), Some(Time::Relative(43_200.0)));
-        assert_eq!(read("1.5 s", day), Some(Time::Relative(1.5)));
-        assert_eq!(read("1970-01-02 00:01", None), Some(Time::Date(86_460.0)));
-        assert_eq!(read("0.5", Unit::of_column("start")), None);
-        assert_eq!(read("01/02/2024", day), None);
+    fn a_time_has_its_own_unit_or_that_of_its_column() {
+        for (cell, column, seconds) in [
+            ("0.5", "Start (days)", Some(43_200.0)),
+            ("1.5 s", "start_day", Some(1.5)),
+            ("2", "rttMs", Some(0.002)),
+            ("2", "RTT (microseconds), avg", Some(2e-6)),
+            ("2 µs", "rtt", Some(2e-6)),
+            ("0.5", "start", None),
+            ("01/02/2024", "start_day", None),
+        ] {
+            let unit = Unit::of_column(column).pop();
+            let read = Notation { decimal: '.' }.seconds(cell, unit);
+            assert_eq!(read, seconds, "{cell} in {column}");
+        }
     }
 }

@@ -5,12 +5,16 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serf_sim::scenario::{Cluster, Span};
+use serf_sim_report::table::counted;
 use toml::{Table, Value};
 
-use super::numbers::{Notation, Time, Unit};
+use super::dates::Order;
+use super::numbers::{Notation, Unit};
 use super::sheet::{Row, Sheet, plain};
+use super::times::Times;
 use super::{names, table_at};
 use crate::BadInput;
+use crate::output::note_at_end;
 
 /// The most outages of one run. Validating a scenario takes time that grows with the square of its faults.
 const MAX_OUTAGES: usize = 5_000;
@@ -31,6 +35,7 @@ pub(super) struct Outages {
     columns: Option<[String; 3]>,
     unit: Option<Unit>,
     decimal: Option<char>,
+    date_order: Option<Order>,
     /// How many times faster than in the file the time passes.
     speedup: Option<f64>,
     /// When the first outage begins.
@@ -56,6 +61,13 @@ struct Outage {
     start: f64,
     /// It is `None` if the node never returns.
     end: Option<f64>,
+}
+
+impl Outage {
+    /// Returns the end, if the node returns within a run of `lasts` seconds.
+    fn end_within(&self, lasts: f64) -> Option<f64> {
+        self.end.filter(|end| *end < lasts)
+    }
 }
 
 fn span(seconds: f64) -> Value {
@@ -84,9 +96,19 @@ impl Outages {
                 .or_insert((nodes as i64).into());
         }
         self.compress(&mut outages)?;
+        let is_shortened = scenario.contains_key("lasts");
         let lasts = self.lasts(scenario, &outages)?;
+        let deadline = self.deadline(scenario);
         let all = outages.len();
         outages.retain(|outage| outage.start + 1e-3 < lasts);
+        // An outage that lasts until the end would be undecided if its deadline came later.
+        let is_decided = |outage: &Outage| {
+            let is_due = |deadline| outage.start + deadline + 1.0 <= lasts;
+            outage.end_within(lasts).is_some() || deadline.is_none_or(is_due)
+        };
+        if is_shortened && outages.iter().any(is_decided) {
+            outages.retain(is_decided);
+        }
         let count = outages.len();
         if count == 0 || count > MAX_OUTAGES {
             return Err(BadInput(format!(
@@ -94,18 +116,30 @@ impl Outages {
                 self.file
             )));
         }
-        if count < all {
-            errln!(
-                "note: {count} of the {all} outages of {} begin within `lasts`",
-                self.file
-            );
-        }
+        let judged = judged(&outages, deadline, lasts, scenario);
+        let run = match all - count {
+            0 => "all are run".to_owned(),
+            _ => {
+                with_verb(count, "is", "are")
+                    + " run, because the others begin too late for `lasts`"
+            }
+        };
+        let all = counted(all, "outage");
+        note_at_end(format!("{} has {all}: {run}; {judged}", self.file));
         let faults = scenario.entry("fault").or_insert(Value::Array(Vec::new()));
         let faults = faults.as_array_mut();
         let faults =
             faults.ok_or_else(|| BadInput("fault is not a list: write [[fault]]".to_owned()))?;
         faults.extend(outages.iter().map(|outage| self.fault(outage, lasts)));
         Ok(())
+    }
+
+    /// Returns the seconds within which each of these outages must be noticed. That applies to no pause.
+    fn deadline(&self, scenario: &Table) -> Option<f64> {
+        let deadline = scenario.get("expect")?.get("detected_within")?.clone();
+        // The simulator's parser reports an invalid one.
+        let deadline: Span = deadline.try_into().ok()?;
+        (!matches!(self.fault, Kind::Pause)).then_some(deadline.0.as_secs_f64())
     }
 
     /// Returns the columns of the node, the start and the end, if a row has one of each.
@@ -127,18 +161,11 @@ impl Outages {
     fn read(&self, sheet: &Sheet, scenario: &Table) -> Result<Vec<Outage>, BadInput> {
         let [node, start, end] = self.positions(&sheet.header).unwrap_or_default();
         let notation = Notation::of(sheet, &[start, end], self.decimal)?;
-        let mut has_dates = None;
-        let mut time = |row: &Row, column: usize| {
-            let unit = self.unit.or(Unit::of_column(sheet.header.cell(column)));
-            let time = notation.time(row.cell(column), unit);
-            let time = time.map_err(|expected| sheet.wrong_cell(row, column, expected))?;
-            let is_date = matches!(time, Time::Date(_));
-            if *has_dates.get_or_insert(is_date) != is_date {
-                return Err(sheet.wrong_cell(row, column, "only dates, or only numbers"));
-            }
-            let (Time::Date(seconds) | Time::Relative(seconds)) = time;
-            Ok(seconds)
-        };
+        let order = self
+            .date_order
+            .map_or_else(|| Order::of(sheet, &[start, end]), Ok)?;
+        let mut times = Times::new(sheet, notation, self.unit, order);
+        let mut time = |row: &Row, column| times.read(row, column);
         let mut outages = Vec::new();
         for (row, node) in sheet
             .rows
@@ -226,11 +253,38 @@ impl Outages {
             ("at".to_owned(), span(outage.start)),
             (kind.to_owned(), nodes.into()),
         ]);
-        if let Some(end) = outage.end.filter(|end| *end < lasts) {
+        if let Some(end) = outage.end_within(lasts) {
             fault.insert("for".to_owned(), span((end - outage.start).max(1e-3)));
         }
         fault.into()
     }
+}
+
+/// Says how many outages could miss the deadline for their detection. A shorter one passes even if no node notices it.
+fn judged(outages: &[Outage], deadline: Option<f64>, lasts: f64, scenario: &Table) -> String {
+    let Some(deadline) = deadline else {
+        return "none is judged by `expect.detected_within`".to_owned();
+    };
+    let is_long = |outage: &&Outage| {
+        let end = outage.end_within(lasts);
+        end.is_none_or(|end| end - outage.start > deadline)
+    };
+    let long = outages.iter().filter(is_long).count();
+    let has_exceptions = scenario["expect"].get("except").is_some();
+    let bound = if has_exceptions { "at most " } else { "" };
+    let short = match outages.len() - long {
+        0 => String::new(),
+        short => format!(
+            ", and {} before that deadline",
+            with_verb(short, "ends", "end")
+        ),
+    };
+    let long = with_verb(long, "is", "are");
+    format!("{bound}{long} judged by `expect.detected_within`{short}")
+}
+
+fn with_verb(count: usize, singular: &str, plural: &str) -> String {
+    format!("{count} {}", if count == 1 { singular } else { plural })
 }
 
 /// Returns the index of each row's node. The file has indices, or names of the scenario's members. Without

@@ -1,13 +1,13 @@
-//! `[round_trips]`: the latencies between regions, from a matrix or from one row for each pair.
+//! `[round_trips]`: the latencies between regions, from a matrix or from one row for each sample.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
-use serf_sim::scenario::Span;
+use serf_sim::scenario::{Span, quantile};
 use toml::Table;
 
-use super::numbers::{Notation, Time, Unit};
+use super::numbers::{Notation, Unit};
 use super::sheet::{Row, Sheet, plain};
 use super::table_at;
 use crate::BadInput;
@@ -23,7 +23,7 @@ pub(super) struct RoundTrips {
     /// The regions to use; by default all.
     #[serde(default)]
     regions: Vec<String>,
-    /// The columns of the source, the destination and the round trip, if the file has a row for each pair.
+    /// The columns of the source, the destination and the round trip, if the file has a row for each sample.
     columns: Option<[String; 3]>,
     unit: Option<Unit>,
     decimal: Option<char>,
@@ -42,6 +42,12 @@ fn position(header: &Row, name: &str) -> Option<usize> {
         .cells
         .iter()
         .position(|cell| plain(cell) == plain(name))
+}
+
+/// Returns the median. That of an even number of samples lies between the two in the middle.
+fn median(samples: &[f64]) -> Option<f64> {
+    let above_half = 0.5 + 0.25 / samples.len() as f64;
+    Some(quantile(samples, 0.5)?.midpoint(quantile(samples, above_half)?))
 }
 
 impl RoundTrips {
@@ -154,7 +160,20 @@ impl RoundTrips {
         Ok(names)
     }
 
-    /// Returns the one-way latencies. A pair that has only one direction in the file gets it for both.
+    /// Returns the unit of the numbers. The name of their column can state it, or brackets in the corner of a matrix.
+    fn unit(&self, header: &Row) -> Unit {
+        let name = match &self.columns {
+            Some([.., name]) => position(header, name).map(|column| header.cell(column)),
+            None => header.cell(0).split(['(', '[']).nth(1),
+        };
+        // In ping's `min`, `avg` and `max`, the first is no unit.
+        let named = Unit::of_column(name.unwrap_or_default()).into_iter();
+        let named = named.rev().find(|unit| unit.seconds <= 1.0);
+        self.unit.or(named).unwrap_or(Unit::MILLISECOND)
+    }
+
+    /// Returns the one-way latencies, from the median of each direction's samples. A pair that has only one
+    /// direction in the file gets it for both.
     fn distances(
         &self,
         sheet: &Sheet,
@@ -167,7 +186,8 @@ impl RoundTrips {
         columns.sort();
         columns.dedup();
         let notation = Notation::of(sheet, &columns, self.decimal)?;
-        let mut seconds = BTreeMap::<(usize, usize), f64>::new();
+        let unit = self.unit(&sheet.header);
+        let mut samples = BTreeMap::<(usize, usize), Vec<f64>>::new();
         for Entry {
             from,
             to,
@@ -180,25 +200,18 @@ impl RoundTrips {
             let Some(pair) = index(from).zip(index(to)).filter(|_| !is_blank) else {
                 continue;
             };
-            let of_column = self.columns.as_ref().and_then(|it| Unit::of_column(&it[2]));
-            let unit = self.unit.or(of_column).unwrap_or(Unit { seconds: 1e-3 });
-            let time = match notation.time(cell, Some(unit)) {
-                Ok(Time::Relative(time)) if time <= MAX_SECONDS => time,
-                _ => return Err(sheet.wrong_cell(row, *column, "a round trip of up to an hour")),
-            };
-            if seconds
-                .insert(pair, time)
-                .is_some_and(|earlier| earlier != time)
-            {
-                return Err(sheet.wrong(
-                    row,
-                    &format!("{from:?} to {to:?} has another round trip above"),
-                ));
-            }
+            let time = notation.seconds(cell, Some(unit));
+            let time = time.filter(|time| *time <= MAX_SECONDS);
+            let wrong = || sheet.wrong_cell(row, *column, "a round trip of up to an hour");
+            samples
+                .entry(pair)
+                .or_default()
+                .push(time.ok_or_else(wrong)?);
         }
         let distance = |from: usize, to: usize| {
-            let known = seconds.get(&(from, to)).or(seconds.get(&(to, from)));
-            let time = known.or((from == to).then_some(&0.0)).ok_or_else(|| {
+            let known = samples.get(&(from, to)).or(samples.get(&(to, from)));
+            let known = known.and_then(|samples| median(samples));
+            let time = known.or((from == to).then_some(0.0)).ok_or_else(|| {
                 let (from, to) = (&names[from], &names[to]);
                 BadInput(format!(
                     "{} has no round trip between {from:?} and {to:?}: add it, or select others with `regions`",

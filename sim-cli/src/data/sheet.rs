@@ -27,6 +27,8 @@ pub(super) struct Sheet {
 pub(super) struct Row {
     pub(super) line: usize,
     pub(super) cells: Vec<String>,
+    /// Whether a quote that is not closed has taken later lines into a cell.
+    has_open_quote: bool,
 }
 
 impl Row {
@@ -75,11 +77,17 @@ impl Sheet {
     }
 
     fn check(&self) -> Result<(), BadInput> {
+        if self.header.has_open_quote {
+            return Err(self.wrong(&self.header, "a quote is not closed"));
+        }
         if self.rows.is_empty() {
             return Err(self.wrong(&self.header, "no row follows the header"));
         }
         let columns = self.header.cells.len();
         for row in &self.rows {
+            if row.has_open_quote {
+                return Err(self.wrong(row, "a quote is not closed"));
+            }
             if row.cells.iter().skip(columns).any(|cell| !cell.is_empty()) {
                 let cells = row.cells.len();
                 let what = format!(
@@ -87,18 +95,14 @@ impl Sheet {
                 );
                 return Err(self.wrong(row, &what));
             }
-            // An open quote takes all later rows into one cell.
-            let is_row =
-                |line: &str| line.matches(char::from(self.delimiter)).count() + 1 >= columns;
-            if row
-                .cells
-                .iter()
-                .any(|cell| cell.lines().skip(1).any(is_row))
-            {
-                return Err(self.wrong(row, "a quote is not closed"));
-            }
         }
         Ok(())
+    }
+
+    /// Returns the places of all cells in these columns, row by row.
+    pub(super) fn cells(&self, columns: &[usize]) -> impl Iterator<Item = (&Row, usize)> {
+        let rows = self.rows.iter();
+        rows.flat_map(move |row| columns.iter().map(move |&column| (row, column)))
     }
 
     /// Returns the error for a row.
@@ -123,6 +127,8 @@ fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Row> {
         let line = reader.line() as usize + empty_lines;
         let mut cells = Vec::new();
         let mut length = 0;
+        let mut has_open_quote = false;
+        let mut start = input;
         loop {
             let (result, read, written) = reader.read_field(input, &mut cell[length..]);
             input = &input[read..];
@@ -133,17 +139,34 @@ fn rows(text: &str, delimiter: u8) -> impl Iterator<Item = Row> {
                 ReadFieldResult::OutputFull | ReadFieldResult::End => return None,
                 ReadFieldResult::Field { record_end } => {
                     cells.push(trimmed(&cell[..length]));
+                    has_open_quote |= is_open(&start[..start.len() - input.len()], delimiter);
+                    start = input;
                     length = 0;
                     if record_end {
-                        return Some(Row { line, cells });
+                        return Some(Row {
+                            line,
+                            cells,
+                            has_open_quote,
+                        });
                     }
                 }
             }
         }
     });
     rows.filter(|row| {
-        !row.cell(0).starts_with("# ") && row.cells.iter().any(|cell| !cell.is_empty())
+        let is_empty = row.cells.iter().all(String::is_empty);
+        row.has_open_quote || !is_empty && !row.cell(0).starts_with("# ")
     })
+}
+
+/// Returns `true` if the source of a cell has several lines, but not the quotes that RFC 4180 requires.
+///
+/// The reader accepts anything: an open quote ends with the file, or with the quote that begins a later cell.
+fn is_open(source: &[u8], delimiter: u8) -> bool {
+    let source = source.strip_suffix(&[delimiter]).unwrap_or(source);
+    let source = String::from_utf8_lossy(source.trim_ascii());
+    let inner = source.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
+    source.contains('\n') && inner.is_none_or(|inner| inner.replace("\"\"", "").contains('"'))
 }
 
 fn trimmed(cell: &[u8]) -> String {

@@ -1,6 +1,6 @@
 //! End-to-end tests of `serf-sim bench`.
 
-use crate::support::{command, directory, serf_sim, text};
+use crate::support::{command, directory, read, serf_sim, text};
 
 #[test]
 fn bench_load_compares_with_gossip_counts_crossings_and_plots() {
@@ -60,7 +60,6 @@ fn bench_membership_measures_every_case_at_every_size() {
     let args = "bench membership --nodes 10,20 --json --plot m.svg";
     let output = serf_sim(dir.path(), &args.split(' ').collect::<Vec<_>>());
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-    assert!(text(&output.stderr).contains("16 of 16: churn-events, 20 nodes"));
     let rows: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("JSON");
     assert_eq!(rows.len(), 16);
     for row in &rows {
@@ -146,33 +145,72 @@ fn bench_detection_waits_for_a_slow_seed_and_fails_one_that_never_notices() {
 }
 
 #[test]
-fn the_convergence_page_has_every_case_the_model_and_the_bound() {
+fn the_convergence_page_has_every_case_the_model_and_its_conditions() {
     let dir = directory();
-    let args = "bench convergence --nodes 4,6 --seeds 1 --json --plot p.html";
-    let output = serf_sim(dir.path(), &args.split(' ').collect::<Vec<_>>());
-    let errors = text(&output.stderr);
+    let line =
+        "bench convergence --nodes 4,6 --seeds 1 --json --plot p.html --set network.loss=0.001";
+    let (_, json, errors) = command(dir.path(), line);
+    let rows: Vec<serde_json::Value> = serde_json::from_str(&json).expect(&errors);
+    let median = |what: &str| {
+        let row = rows.iter().find(|row| row["what"] == what).expect(what);
+        row["percentiles"]["p50"].as_f64().expect(what)
+    };
     assert!(
-        errors.contains("14 of 14: all views equal after the cut, 6 nodes"),
-        "{errors}"
+        (0.0005..0.019).contains(&median("join at the last node")),
+        "{json}"
     );
-    let rows: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("JSON");
-    assert!(
-        rows.iter()
-            .all(|row| row["percentiles"]["p50"].as_f64() > Some(0.0)),
-        "{rows:?}"
-    );
-    let page = std::fs::read_to_string(dir.path().join("p.html")).expect("it was written");
+    assert!(median("crash at the last node") < median("silent host at the last node"));
+    let page = read(dir.path(), "p.html");
+    assert!(page.contains("1 seed for each point") && page.contains("lose 0.1 % of packets"));
+    // One seed has no 90th percentile.
     for (series, points) in [
-        ("median", 8),
-        ("lower bound", 8),
-        ("model of HashiCorp's, median", 6),
+        ("median", 10),
+        ("90 %", 0),
+        ("lower bound", 4),
+        ("model of HashiCorp's, median", 8),
     ] {
-        assert_eq!(
-            page.matches(&format!("<title>{series}: ")).count(),
-            points,
-            "{series}"
-        );
+        let drawn = page.matches(&format!("<title>{series}: ")).count();
+        assert_eq!(drawn, points, "{series}");
     }
+}
+
+#[test]
+fn the_help_of_a_benchmark_is_short_and_has_only_its_own_options() {
+    let dir = directory();
+    let (_, overview, _) = command(dir.path(), "bench --help");
+    let names = overview
+        .lines()
+        .skip_while(|line| *line != "Benchmarks:")
+        .skip(1);
+    let names = Vec::from_iter(names.map_while(|line| line.split_whitespace().next()));
+    assert!(
+        names.len() >= 10 && overview.lines().count() <= 30,
+        "{overview}"
+    );
+    for name in names {
+        let (_, help, _) = command(dir.path(), &format!("bench {name} --help"));
+        assert!(help.lines().count() <= 40, "{help}");
+        assert_eq!(help.contains("--rates"), name == "load", "{help}");
+    }
+}
+
+#[test]
+fn options_may_precede_the_name_or_belong_to_another_benchmark() {
+    let dir = directory();
+    let (_, expected, _) = command(dir.path(), "bench detection --nodes 4 --seeds 2 --json");
+    for (line, warns) in [
+        ("bench --nodes 4 detection --seeds 0..2 --json", false),
+        (
+            "bench detection --nodes 4 --seeds 1,0 --json --rates 5",
+            true,
+        ),
+    ] {
+        let (code, json, errors) = command(dir.path(), line);
+        assert_eq!((code, &json), (Some(0), &expected), "{line}: {errors}");
+        assert_eq!(errors.contains("--rates has no effect"), warns, "{errors}");
+    }
+    let (_, other, _) = command(dir.path(), "bench detection --nodes 4 --seeds 5..7 --json");
+    assert_ne!(other, expected);
 }
 
 #[test]

@@ -68,6 +68,91 @@ fn files_give_the_same_run_however_they_are_saved() {
 }
 
 #[test]
+fn samples_dates_and_notes_are_read_as_they_are_meant() {
+    let dir = directory();
+    let at = dir.path();
+    write(at, "plain.toml", PLAIN);
+    let (_, expected, _) = command(at, "run plain.toml --json");
+    let pings = "a,b,min\nZürich,New York,90\nZürich,New York,91\n\
+                 New York,Zürich,700\nNew York,Zürich,88\nNew York,Zürich,80\n";
+    let note = "\"A \"\"disk\"\".\nReplaced sda, sdb, a cable, and the fan.\"";
+    for (times, order) in [
+        (
+            [
+                "7/1/26 0:00",
+                "7/1/26 6:00 AM",
+                "7/1/26 3:00",
+                "7/1/26 3:00 PM",
+            ],
+            "mdy",
+        ),
+        (
+            [
+                "30/06/2026 21:00",
+                "01/07/2026 3:00",
+                "01/07/2026",
+                "01/07/2026 12:00",
+            ],
+            "",
+        ),
+        (
+            [
+                "01.07.2026",
+                "01.07.2026 06:00",
+                "01.07.2026 03:00",
+                "01.07.2026 15:00",
+            ],
+            "",
+        ),
+        (
+            [
+                "2026-07-01T02:00:00.0+02:00",
+                "2026-07-01T06:00Z",
+                "2026-07-01 12:00:00.0+09:00",
+                "1 Jul 2026 10:00 -0500",
+            ],
+            "",
+        ),
+    ] {
+        let [a, b, c, d] = times;
+        let outages = format!("node,start,end,cause\n1,{a},{b},{note}\n3,{c},{d},\n");
+        write_files(at, pings.as_bytes(), outages.as_bytes());
+        let mut line =
+            "run data/s.toml --json --set round_trips.columns=['a','b','min']".to_owned();
+        if !order.is_empty() {
+            line += &format!(" --set outages.date_order={order}");
+        }
+        let (_, json, errors) = command(at, &line);
+        assert_eq!(json, expected, "{a}: {errors}");
+    }
+}
+
+#[test]
+fn a_shortened_trace_leaves_time_for_its_last_outage_and_counts_the_judged_ones() {
+    let dir = directory();
+    let at = dir.path();
+    write(
+        at,
+        "o.csv",
+        "node,start_s,end_s\n1,0,40\n2,20,21\n3,49,90\n4,200,240\n",
+    );
+    let scenario = "outages.file = 'o.csv'\ncluster = { nodes = 8, joined = true }";
+    write(at, "s.toml", scenario);
+    let (code, _, errors) = command(
+        at,
+        "run s.toml --set lasts=1m --set expect.detected_within=35s",
+    );
+    assert_eq!(code, Some(0), "{errors}");
+    for wanted in [
+        "has 4 outages: 2 are run",
+        "1 is judged",
+        "1 ends before that deadline",
+    ] {
+        assert!(errors.contains(wanted), "{errors}");
+    }
+}
+
+#[test]
 fn a_node_whose_outage_outlasts_the_run_stays_down() {
     let dir = directory();
     let at = dir.path();
@@ -86,6 +171,12 @@ fn a_bad_file_is_refused_with_its_line_and_cause() {
     let at = dir.path();
     let with_row = |row| (ROUND_TRIPS.to_owned(), format!("{OUTAGES}\n{row}\n"));
     let with_matrix = |text: &str| (text.to_owned(), OUTAGES.to_owned());
+    let with_dates = |start, end| {
+        (
+            ROUND_TRIPS.to_owned(),
+            format!("node,start,end\n1,{start},{end}\n"),
+        )
+    };
     for ((round_trips, outages), wanted) in [
         (
             with_row("2,soon,5,"),
@@ -104,6 +195,26 @@ fn a_bad_file_is_refused_with_its_line_and_cause() {
         (
             with_row("2,5,6,\"open\n1,7,8,x"),
             "line 5: a quote is not closed",
+        ),
+        (
+            with_row("2,5,6,\"open\n1,7,8,\"closed\""),
+            "line 5: a quote is not closed",
+        ),
+        (
+            with_dates("1/2/2026", "3/2/2026"),
+            "set `date_order` to \"dmy\" or \"mdy\"",
+        ),
+        (
+            with_dates("13/1/2026", "1/14/2026"),
+            "\"end\" is \"1/14/2026\"",
+        ),
+        (
+            with_dates("2026-01-02 9:00+02:00", "2026-01-02 9:30"),
+            "in all dates, or in none",
+        ),
+        (
+            with_dates("2026-01-02 9:00 CET", ""),
+            "an offset such as +02:00",
         ),
         (
             with_row("2,5,900000,"),

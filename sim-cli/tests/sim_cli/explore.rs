@@ -1,6 +1,6 @@
 //! End-to-end tests of the commands that run many seeds, and of those that process their results.
 
-use crate::support::{directory, scenario, serf_sim, text, write};
+use crate::support::{command, directory, scenario, serf_sim, text, write};
 
 #[test]
 fn shards_merge_into_what_one_sweep_finds_whatever_the_number_of_jobs() {
@@ -92,7 +92,7 @@ fn a_failing_seed_shrinks_to_a_file_that_fails_on_its_own() {
 }
 
 #[test]
-fn a_sweep_shows_what_changes_with_a_value_and_what_does_not() {
+fn a_sweep_has_a_column_for_each_value() {
     let dir = directory();
     let sweep = |more: &str| {
         let args = "sweep calm --nodes 10 --vary network.loss=0,0.3 --seeds 0..2 ";
@@ -103,14 +103,13 @@ fn a_sweep_shows_what_changes_with_a_value_and_what_does_not() {
     let printed = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{printed}");
     assert_eq!(printed.matches("2 of 2").count(), 2, "{printed}");
-    let (differ, alike) = printed
-        .split_once("the same with all values")
-        .expect("the statistic is listed as constant");
+    let bytes = printed
+        .lines()
+        .filter(|line| line.starts_with("bytes per node"));
     assert!(
-        differ.contains("\nbytes per node and second\n"),
+        bytes.count() == 1 && printed.lines().count() < 24,
         "{printed}"
     );
-    assert!(alike.contains("\njoined after [s]"), "{printed}");
     let page = std::fs::read_to_string(dir.path().join("p.html")).expect("it was written");
     assert!(page.contains("bytes per node and second"), "{page}");
     assert_eq!(
@@ -183,5 +182,39 @@ fn stored_results_can_be_compared() {
             printed.contains(&format!("{} applies to scenarios", change[0])),
             "{printed}"
         );
+    }
+}
+
+#[test]
+fn a_sweep_prints_each_distinct_failure_once_and_fits_on_a_screen() {
+    let dir = directory();
+    let at = dir.path();
+    let pause = "lasts = '40s'\ncluster = { nodes = 6, joined = true }\nexpect.taken_for_failed = 0\n\
+                 fault = [{ at = '1s', for = '30s', pause.nodes = 5 }]";
+    write(at, "s.toml", pause);
+    for line in ["explore s.toml", "sweep s.toml --vary lasts=40s,45s"] {
+        let (code, output, errors) = command(at, &format!("{line} --seeds 12"));
+        let all = output + &errors;
+        assert_eq!(code, Some(1), "{all}");
+        assert!(
+            all.contains("too many running nodes were marked as failed"),
+            "{all}"
+        );
+        assert_eq!(all.matches("repeat it").count(), 1, "{all}");
+        assert!(all.lines().count() <= 40, "{all}");
+    }
+
+    let (_, json, _) = command(at, "explore s.toml --seeds 4 --json");
+    let mut results: serde_json::Value = serde_json::from_str(&json).unwrap();
+    assert_eq!(results["failures"].as_array().map(Vec::len), Some(4));
+    results["failures"][2]["expected"] = "crashes are noticed within 5s".into();
+    write(at, "r.json", &results.to_string());
+    let (_, merged, _) = command(at, "merge r.json");
+    for wanted in [
+        "FAILED in 3 seeds: too many running nodes",
+        "also seeds 1, 3\n",
+        "FAILED in 1 seed: a crash was not noticed in time",
+    ] {
+        assert!(merged.contains(wanted), "{merged}");
     }
 }

@@ -1,5 +1,7 @@
 //! `explore --failures`: failures are kept, and run again until they are gone.
 
+use std::path::Path;
+
 use crate::support::{command, directory, read, write};
 
 /// With these settings, no node notices the power loss in time.
@@ -7,27 +9,36 @@ const SLOW: &str = "lasts = '1m'\ncluster = { nodes = 4, joined = true }\n\
                     config.probe_interval = '20s'\nexpect.detected_within = '15s'\n\
                     fault = [{ at = '1s', power_off.nodes = 3 }, { at = '2s', for = '1s', pause.nodes = 1 }]";
 
+fn kept_files(at: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(at.join("kept")).unwrap();
+    let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    names.filter(|name| name.ends_with(".toml")).collect()
+}
+
 #[test]
 fn a_kept_failure_fails_every_sweep_until_it_is_fixed() {
     let dir = directory();
     let at = dir.path();
     write(at, "s.toml", SLOW);
-    let (code, _, errors) = command(at, "explore s.toml --seeds 0..3 --failures kept --keep 1");
-    assert_eq!(code, Some(1), "{errors}");
-    let files = Vec::from_iter(std::fs::read_dir(at.join("kept")).unwrap());
-    assert_eq!(files.len(), 1, "{errors}");
-    assert!(errors.contains("kept only 1 failure;"), "{errors}");
-    let name = files[0].as_ref().unwrap().file_name();
-    let path = format!("kept/{}", name.to_str().unwrap());
-    let kept = read(at, &path);
-    assert!(
-        kept.contains("It failed with 10 of 10 fresh seeds"),
-        "{kept}"
-    );
-    assert!(
-        kept.contains(env!("CARGO_PKG_VERSION")) && !kept.contains("pause"),
-        "{kept}"
-    );
+    // One cause is kept once, also if a later sweep finds it with other seeds.
+    for seeds in ["0..3", "3..5"] {
+        let (code, _, errors) = command(
+            at,
+            &format!("explore s.toml --seeds {seeds} --failures kept"),
+        );
+        assert_eq!((code, kept_files(at).len()), (Some(1), 1), "{errors}");
+    }
+    let name = kept_files(at).remove(0);
+    let path = format!("kept/{name}");
+    assert!(!read(at, &path).contains("pause"));
+    let original = read(at, &format!("kept/originals/{name}"));
+    for wanted in [
+        "It failed with 10 of 10 fresh seeds",
+        env!("CARGO_PKG_VERSION"),
+        "pause",
+    ] {
+        assert!(original.contains(wanted), "{original}");
+    }
 
     // The sweep's own seeds pass, because they have no deadline.
     let sweep = "explore s.toml --seeds 5..7 --failures kept --set expect={}";
@@ -67,5 +78,33 @@ fn an_undecided_run_fails_the_sweep_but_is_not_kept() {
         assert_eq!(code, Some(1), "{errors}");
         assert!(errors.contains("not kept: 2 undecided runs"), "{errors}");
         assert_eq!(std::fs::read_dir(at.join("kept")).unwrap().count(), 0);
+    }
+}
+
+#[test]
+fn only_the_original_decides_whether_a_failure_is_fixed() {
+    let dir = directory();
+    let at = dir.path();
+    let rate = "# Kept by serf-sim 0.1.6. It failed with 10 of 10 fresh seeds.";
+    let pause = |lasts| {
+        format!(
+            "{rate}\nlasts = '1m'\ncluster = {{ nodes = 3, joined = true }}\nexpect.taken_for_failed = 0\n\
+             fault = [{{ at = '1s', for = '{lasts}', pause.nodes = 1 }}]"
+        )
+    };
+    std::fs::create_dir_all(at.join("kept/originals")).unwrap();
+    for (shrunk, original, is_fixed) in [
+        ("1s", None, true),
+        ("50s", None, false),
+        ("1s", Some("50s"), false),
+        ("50s", Some("1s"), true),
+    ] {
+        write(at, "kept/a.toml", &pause(shrunk));
+        if let Some(original) = original {
+            write(at, "kept/originals/a.toml", &pause(original));
+        }
+        let (code, _, errors) = command(at, "explore calm --nodes 2 --seeds 1 --failures kept");
+        assert_eq!(code, Some(i32::from(!is_fixed)), "{errors}");
+        assert_eq!(errors.contains("is fixed"), is_fixed, "{errors}");
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::{directory, serf_sim, text, write};
+use crate::support::{command, directory, serf_sim, text, write};
 
 #[test]
 fn each_ready_network_fault_has_its_sides_in_the_results() {
@@ -90,4 +90,19 @@ fn a_split_with_a_backlog_takes_time_to_heal() {
     let output = serf_sim(directory().path(), &Vec::from_iter(command.split(' ')));
     let rows: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
     assert!(rows[0]["healed_after"].as_f64() > Some(0.0), "{rows:?}");
+}
+
+#[test]
+fn every_shape_of_the_benchmark_is_a_ready_fault() {
+    let dir = directory();
+    let (_, _, errors) = command(dir.path(), "bench faults --shapes unknown");
+    let (_, names) = errors.split_once("possible values: ").expect(&errors);
+    let names = names.split_once(", all]").expect(&errors).0;
+    for name in names.split(", ").chain(["firewall:0..2", "lossy:node-3"]) {
+        let line = format!("run calm --nodes 5 --fault {name} --json");
+        let (_, json, errors) = command(dir.path(), &line);
+        let result: Value = serde_json::from_str(&json).expect(&errors);
+        assert_eq!(result["sides"].is_null(), name == "calm", "{name}");
+        assert!(!errors.contains("warning"), "{name}: {errors}");
+    }
 }

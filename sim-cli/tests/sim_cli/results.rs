@@ -91,7 +91,11 @@ fn sweeps_and_comparisons_show_the_tail_and_how_often_something_happened() {
     let at = place.path();
     write(at, "busy.toml", BUSY);
     let sweep = ["explore", "busy.toml", "--seeds", "0..6"];
-    let found = said(at, &sweep);
+    let short = said(at, &sweep);
+    for detail in ["coverage:", "excused", "\ncrashes ", "never"] {
+        assert!(!short.contains(detail), "{short}");
+    }
+    let found = said(at, &[&sweep[..], &["--checks"]].concat());
     assert!(
         found.contains("\n  all views agree within 30s of the last fault\n"),
         "{found}"
@@ -227,7 +231,7 @@ fn a_sweep_reports_what_it_judged_and_what_it_never_exercised() {
     write(directory.path(), "busy.toml", BUSY);
     let text = said(
         directory.path(),
-        &["explore", "busy.toml", "--seeds", "0..2"],
+        &["explore", "busy.toml", "--seeds", "0..2", "--checks"],
     );
     assert_eq!(line(&text, "  events judged:")[..2], ["100.0", "%"]);
     assert!(!text.contains("writes judged"), "{text}");

@@ -37,9 +37,7 @@ fn a_list_runs_each_of_its_seeds_once_and_results_name_their_version() {
     for file in [results.to_string(), read(at, "base.json"), run] {
         assert!(file.contains(&version), "{file}");
     }
-    let (code, _, errors) = command(at, "explore s.toml --seeds 100");
-    assert_eq!(code, Some(2));
-    assert!(errors.contains("0..100 for that many seeds"), "{errors}");
+    assert_eq!(sweep(at, "--seeds 3"), sweep(at, "--seeds 0..3"));
 }
 
 #[test]

@@ -159,8 +159,8 @@ fn the_tables_of_many_seeds_withhold_the_same_figures() {
 
     let vary = "--vary config.preset=default,hashicorp --show converged --plot page.html";
     let output = passing(&project, &format!("sweep split.toml --seeds 0..2 {vary}"));
-    assert!(is_number(cells(&output, "default")[2]), "{output}");
-    assert_eq!(cells(&output, "hashicorp"), ["withheld"], "{output}");
+    assert!(is_number(cells(&output, "default")[5]), "{output}");
+    assert_eq!(cells(&output, "hashicorp")[3..], ["withheld"], "{output}");
     assert!(output.contains(WHY) && read(project.path(), "page.html").contains(WHY));
 }
 
@@ -195,9 +195,9 @@ fn benchmarks_withhold_them_in_the_rows_of_the_model() {
         assert_eq!(count(&format!("{case} with {MODEL}")), columns, "{output}");
         assert!(output.contains(WHY), "{output}");
     }
-    // The model has a point for the event, the join and the crash, but none for the split.
+    // The model has a point for the event, the join and both failures, but none for the split.
     let page = read(project.path(), "p.html");
-    assert_eq!(page.matches("<title>preset=hashicorp, median: ").count(), 3);
+    assert_eq!(page.matches("<title>preset=hashicorp, median: ").count(), 4);
 }
 
 #[test]

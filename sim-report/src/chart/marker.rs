@@ -8,6 +8,9 @@ use crate::html::escaped;
 const LABEL_WIDTH: f64 = 40.0;
 const LABEL_HEIGHT: f64 = 13.0;
 
+/// A label that is farther from its point would seem to belong to another, so it is left to the tooltip.
+const MAX_GAP: u8 = 32;
+
 /// A measurement.
 #[derive(Debug, Clone, Default)]
 pub struct Marker {
@@ -27,10 +30,12 @@ pub struct Marker {
     pub tooltip: String,
 }
 
-/// Renders the markers. A label that would cover another moves up.
+/// Renders the markers. A label takes the nearest free place above or below its point.
 pub(super) fn all(markers: &[Marker], x: Scale, y: Scale) -> String {
     let mut out = String::new();
-    let mut labels: Vec<(f64, f64)> = Vec::new();
+    // A point takes the room of a label that is centred on it.
+    let point = |marker: &Marker| Some((x.place(marker.x), y.place(marker.value?) + 4.5));
+    let mut taken = Vec::from_iter(markers.iter().filter_map(point));
     for marker in markers {
         let class = marker.class;
         let centre = x.place(marker.x);
@@ -54,16 +59,22 @@ pub(super) fn all(markers: &[Marker], x: Scale, y: Scale) -> String {
         if marker.label.is_empty() {
             continue;
         }
-        top -= 9.0;
-        let is_taken = |top: f64| {
-            labels.iter().any(|other| {
-                (other.0 - centre).abs() < LABEL_WIDTH && (other.1 - top).abs() < LABEL_HEIGHT
-            })
+        let is_free = |place: &f64| {
+            let covers = |other: &(f64, f64)| {
+                (other.0 - centre).abs() < LABEL_WIDTH && (other.1 - place).abs() < LABEL_HEIGHT
+            };
+            *place < y.from && !taken.iter().any(covers)
         };
-        while is_taken(top) {
-            top -= 1.0;
-        }
-        labels.push((centre, top));
+        let (above, below) = (top - 9.0, top + 18.0);
+        let mut places = (0..MAX_GAP).map(f64::from).flat_map(|gap| {
+            // An error bar may reach down from the point.
+            let below = marker.bounds.is_none().then_some(below + gap);
+            [above - gap].into_iter().chain(below)
+        });
+        let Some(top) = places.find(is_free) else {
+            continue;
+        };
+        taken.push((centre, top));
         out += &text(
             &format!("value {class}"),
             centre,

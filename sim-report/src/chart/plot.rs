@@ -11,6 +11,9 @@ const ROW_HEIGHT: usize = 310;
 /// With more series than this, values are only shown on hover.
 const MAX_LABELLED: usize = 4;
 
+/// The characters in a line of the caption.
+const CAPTION_WIDTH: usize = 135;
+
 /// Several charts of the same series.
 pub struct Plot<'a> {
     /// The title of the image.
@@ -49,7 +52,13 @@ impl Plot<'_> {
         let legend = ROW_HEIGHT * self.panels.len().div_ceil(2) + 20;
         let width = 40 + 8 * series.iter().map(|name| name.len()).max().unwrap_or(0);
         let columns = (840 / width).max(1);
-        let height = legend + 20 * series.len().div_ceil(columns) + 18;
+        let mut caption = self.caption.to_owned();
+        if self.points.iter().any(|point| point.hollow) {
+            caption += &format!(" Hollow points: {}.", self.hollow);
+        }
+        let caption = wrapped(&caption);
+        let below_legend = legend + 20 * series.len().div_ceil(columns) + 2;
+        let height = below_legend + 16 * caption.len();
         let mut out = format!(
             "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 880 {height}' width='880' \
              height='{height}' role='img' font-family='system-ui, sans-serif'>\n\
@@ -76,11 +85,16 @@ impl Plot<'_> {
                 &format!("\u{25cf} {name}"),
             );
         }
-        let mut caption = self.caption.to_owned();
-        if self.points.iter().any(|point| point.hollow) {
-            caption += &format!(" Hollow points: {}.", self.hollow);
+        for (nth, line) in caption.iter().enumerate() {
+            out += &text(
+                "name",
+                20.0,
+                (below_legend + 16 * nth) as f64,
+                "start",
+                line,
+            );
         }
-        out + &text("name", 20.0, height as f64 - 16.0, "start", &caption) + "</svg>\n"
+        out + "</svg>\n"
     }
 
     fn panel(&self, nth: usize, series: &[&str]) -> String {
@@ -97,9 +111,12 @@ impl Plot<'_> {
         let mut x_ticks = Vec::from_iter(places.map(|point| (point.x, point.x.to_string())));
         x_ticks.dedup();
         let (low, high) = exponents(points.iter().map(|(_, value)| *value));
-        let decades =
-            (low.floor() as i32..=high.floor() as i32 + 1).map(|exponent| 10_f64.powi(exponent));
-        let y_ticks = Vec::from_iter(decades.map(|value| (value, label(value, units))));
+        let y_ticks = Vec::from_iter(
+            ticks(low, high)
+                .into_iter()
+                .map(|it| (it, label(it, units))),
+        );
+        let (low, high) = exponents(y_ticks.iter().map(|tick| tick.0));
         let axis = |label, low: f64, high: f64, ticks| Axis {
             label,
             low: 10_f64.powf(low),
@@ -110,7 +127,7 @@ impl Plot<'_> {
         };
         let mut chart = Chart {
             x: axis(self.x_label, first - 0.2, last + 0.2, &x_ticks),
-            y: axis("", low.floor(), high.floor() + 1.0, &y_ticks),
+            y: axis("", low, high, &y_ticks),
             ..Chart::default()
         };
         for (name, class) in series.iter().zip(CLASSES.iter().cycle()) {
@@ -137,6 +154,40 @@ impl Plot<'_> {
         let (x, y) = chart.scales(396.0, 272.0);
         text("title", 6.0, -4.0, "start", title) + &chart.drawing(x, y)
     }
+}
+
+/// Returns the ticks that enclose two decimal logarithms: powers of ten, and in a narrow range also 2 and 5.
+fn ticks(low: f64, high: f64) -> Vec<f64> {
+    let factors: &[f64] = if high - low < 1.5 {
+        &[1.0, 2.0, 5.0]
+    } else {
+        &[1.0]
+    };
+    let decade = |exponent| {
+        factors
+            .iter()
+            .map(move |factor| factor * 10_f64.powi(exponent))
+    };
+    let all = Vec::from_iter((low.floor() as i32..=high.floor() as i32 + 1).flat_map(decade));
+    let first = all
+        .partition_point(|tick| tick.log10() <= low)
+        .saturating_sub(1);
+    let last = all
+        .partition_point(|tick| tick.log10() <= high)
+        .min(all.len() - 1);
+    all[first..=last].to_vec()
+}
+
+/// Breaks a caption into lines.
+fn wrapped(caption: &str) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in caption.split(' ') {
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() < CAPTION_WIDTH => *line += &format!(" {word}"),
+            _ => lines.push(word.to_owned()),
+        }
+    }
+    lines
 }
 
 /// Formats a value in the largest unit that it reaches, with at least two significant digits.
