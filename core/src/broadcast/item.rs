@@ -25,6 +25,8 @@ pub(crate) struct Item {
     pub(super) is_reclaimed: bool,
     /// The command that waits for this item.
     pub(super) command: Option<CommandId>,
+    /// The lower half of the id of the direct message that this is, or is a fragment of.
+    pub(super) message: Option<u32>,
     /// The topic, if this is a repair delta or a fragment of one.
     pub(super) delta: Option<Topic>,
     pub(super) class: Option<Class>,
@@ -51,6 +53,7 @@ impl Item {
             members: 0,
             is_reclaimed: false,
             command: None,
+            message: None,
             delta: None,
             class: None,
             is_response: false,

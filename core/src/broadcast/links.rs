@@ -146,6 +146,12 @@ impl Links {
         }
     }
 
+    pub(super) fn withdraw(&mut self, peer: PeerId, message: u32) {
+        if let Some(link) = self.by_peer.get_mut(&peer) {
+            link.withdraw(message);
+        }
+    }
+
     pub(super) fn reclaim_all(&mut self, peer: PeerId) -> Vec<(Item, Sector)> {
         let link = self.by_peer.get_mut(&peer);
         link.map_or_else(Vec::new, |link| link.reclaim_all().collect())

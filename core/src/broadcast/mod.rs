@@ -149,13 +149,23 @@ impl Broadcast {
             Payload::Direct(..) | Payload::Refusal { .. } => Some(Class::Call),
             _ => delta.map(|_| Class::Delta),
         };
+        let message = match payload {
+            Payload::Direct(message, _) => Some(message.id as u32),
+            _ => None,
+        };
         for piece in fragments::split(payload, largest_piece(cx).min(MAX_PIECE)) {
             let mut item = item(&piece, cx);
+            item.message = message;
             item.delta = delta;
             item.class = class;
             item.is_response = matches!(payload, Payload::Response(_));
             self.links.push(to.clone(), item, cx);
         }
+    }
+
+    /// Stops sending the direct message with this id to a peer.
+    pub(crate) fn withdraw(&mut self, to: &Peer, id: u64) {
+        self.links.withdraw(to.id, id as u32);
     }
 
     /// Returns true if an earlier repair delta for this peer is still waiting in its link.

@@ -268,14 +268,22 @@ impl Direct {
         self.in_flight.values().any(|it| it.kind.is_reply())
     }
 
-    /// Gives up the message or request of a command.
-    pub(crate) fn cancel(&mut self, command: CommandId, cx: &mut Cx) {
-        self.fail_if(
-            None,
-            |it| it.command == command,
-            StreamFailure::Cancelled,
-            cx,
-        );
+    /// Gives up the message or request of a command, and takes it off its link.
+    pub(crate) fn cancel(
+        &mut self,
+        command: CommandId,
+        members: &Members,
+        links: &mut Broadcast,
+        cx: &mut Cx,
+    ) {
+        let mut messages = self.in_flight.iter();
+        let Some((&id, outgoing)) = messages.find(|(_, it)| it.command == command) else {
+            return;
+        };
+        if let Some(record) = members.named((&outgoing.to).into()) {
+            links.withdraw(&Peer::member(&record.profile, cx), id);
+        }
+        self.end(id, Err(StreamFailure::Cancelled), cx);
     }
 
     /// Fails the messages to a member that has failed or left.

@@ -240,12 +240,14 @@ impl Node {
             .send(message, members, paths, transport, broadcast, cx)
     }
 
-    /// Gives up a message or request and frees its slot. It ends with
+    /// Gives up a message or request and frees its slot. Nothing more of it is sent. It ends with
     /// [`StreamFailure::Cancelled`](crate::StreamFailure::Cancelled), but may already have been delivered. Does nothing
     /// if it has ended.
     pub fn cancel_send(&mut self, command: CommandId, now: Instant) {
         self.begin_input(now, || Input::CancelSend(command));
-        self.direct.cancel(command, &mut self.cx);
+        let Self { cx, members, .. } = self;
+        self.direct
+            .cancel(command, members, &mut self.broadcast, cx);
     }
 
     /// Stops or resumes accepting direct messages and requests. Pause while the application has no room for

@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, Wake};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use async_channel::{Receiver, Sender, WeakSender, bounded};
@@ -190,6 +190,17 @@ impl<T> Reply<T> {
     pub(crate) fn is_abandoned(&self) -> bool {
         self.0.is_canceled()
     }
+
+    /// Wakes `waker` once the caller's future is dropped, or now if it has been.
+    pub(crate) fn wake_if_abandoned(&mut self, waker: &Waker) {
+        if self
+            .0
+            .poll_canceled(&mut Context::from_waker(waker))
+            .is_ready()
+        {
+            waker.wake_by_ref();
+        }
+    }
 }
 
 /// The handle's half of the queue.
@@ -218,6 +229,12 @@ impl CommandSender {
         self.0.send(Command(kind)).await.map_err(|_| Stopped)
     }
 
+    /// Causes a turn of the driver, without waiting.
+    pub(crate) fn wake(&self) {
+        // If the queue is full, the driver has a turn anyway.
+        let _ = self.0.try_send(Command(Kind::Wake));
+    }
+
     pub(crate) fn downgrade(&self) -> WeakCommandSender {
         WeakCommandSender(self.0.downgrade())
     }
@@ -244,9 +261,8 @@ impl WeakCommandSender {
 
 impl Wake for WeakCommandSender {
     fn wake(self: Arc<Self>) {
-        if let Some(commands) = self.0.upgrade() {
-            // If the queue is full, the driver has a turn anyway.
-            let _ = commands.try_send(Command(Kind::Wake));
+        if let Some(commands) = self.upgrade() {
+            commands.wake();
         }
     }
 }

@@ -1,6 +1,9 @@
 //! The callers of direct messages and requests: those in flight, and those that wait for a slot.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Wake, Waker};
 
 use serf_core::{CommandError, CommandId, Instant, Outcome, StreamFailure};
 
@@ -19,6 +22,24 @@ struct Waiting {
     caller: Caller,
 }
 
+/// A message that the node has.
+#[derive(Debug)]
+struct InFlight {
+    to: String,
+    is_request: bool,
+    caller: Caller,
+}
+
+/// Set when the caller of a request in flight gives up, which spares every other turn the search for one.
+#[derive(Debug, Default)]
+struct Withdrawals(AtomicBool);
+
+impl Wake for Withdrawals {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Release);
+    }
+}
+
 /// Up to this many cancelled calls stay in the queues.
 const MIN_SWEEP: u64 = 64;
 
@@ -26,8 +47,9 @@ const TIMED_OUT: Outcome = Outcome::Replied(Err(StreamFailure::TimedOut));
 
 #[derive(Debug, Default)]
 pub(crate) struct DirectCalls {
-    /// The receiver and the caller of each message in flight. The node bounds their number.
-    in_flight: BTreeMap<CommandId, (String, Caller)>,
+    /// The node bounds their number.
+    in_flight: BTreeMap<CommandId, InFlight>,
+    withdrawals: Arc<Withdrawals>,
     /// The messages to each member that is at its limit.
     waiting: BTreeMap<String, Backlog<Waiting>>,
     arrivals: u64,
@@ -52,6 +74,9 @@ impl DirectCalls {
             timeout,
             since,
         } = message;
+        if timeout.is_some() && caller.is_abandoned() {
+            return;
+        }
         let has_own_timer = since.is_some();
         let since = since.map_or(now, |since| since.min(now));
         let deadline = timeout.map_or(Instant::FAR_FUTURE, |timeout| since + timeout);
@@ -122,21 +147,45 @@ impl DirectCalls {
             started.inspect(|&id| owner.accepted(Accepted::Send { id, to, payload }))
         };
         match started {
-            Ok(id) => drop(
-                self.in_flight
-                    .insert(id, (to.to_owned(), message.item.caller)),
-            ),
+            Ok(id) => self.follow(id, to, message.item),
             Err(CommandError::Busy { .. }) => return Err(message),
             Err(refusal) => message.item.caller.send(Err(refusal.into())),
         }
         Ok(())
     }
 
+    fn follow(&mut self, id: CommandId, to: &str, message: Waiting) {
+        let mut message = InFlight {
+            to: to.to_owned(),
+            is_request: message.is_request,
+            caller: message.caller,
+        };
+        if message.is_request {
+            let waker = Waker::from(Arc::clone(&self.withdrawals));
+            message.caller.wake_if_abandoned(&waker);
+        }
+        self.in_flight.insert(id, message);
+    }
+
+    /// Cancels the requests in flight whose callers have given up. Returns true if there was one.
+    fn withdraw(&mut self, owner: &mut dyn Owner, now: Instant) -> bool {
+        if !self.withdrawals.0.swap(false, Ordering::Acquire) {
+            return false;
+        }
+        let messages = self.in_flight.iter();
+        let abandoned = messages.filter(|(_, it)| it.is_request && it.caller.is_abandoned());
+        let ids = Vec::from_iter(abandoned.map(|(id, _)| *id));
+        for &id in &ids {
+            self.cancel(id, owner, now);
+        }
+        !ids.is_empty()
+    }
+
     /// Returns the caller of a message that has ended.
     pub(crate) fn finish(&mut self, id: CommandId) -> Option<Caller> {
-        let (member, caller) = self.in_flight.remove(&id)?;
-        if self.waiting.contains_key(&member) {
-            self.freed.insert(member);
+        let InFlight { to, caller, .. } = self.in_flight.remove(&id)?;
+        if self.waiting.contains_key(&to) {
+            self.freed.insert(to);
         }
         Some(caller)
     }
@@ -145,6 +194,9 @@ impl DirectCalls {
     pub(crate) fn release(&mut self, owner: &mut dyn Owner, now: Instant) -> bool {
         if self.next_timeout().is_some_and(|it| it <= now) {
             self.expire(now);
+        }
+        if self.withdraw(owner, now) {
+            return true;
         }
         if self.waiting.is_empty() {
             return false;
@@ -174,7 +226,7 @@ impl DirectCalls {
     /// Returns a message whose caller has given up, and whose receiver's slots are needed.
     fn abandoned(&self, is_needed: impl Fn(&str) -> bool) -> Option<CommandId> {
         let mut messages = self.in_flight.iter();
-        let found = messages.find(|(_, (to, caller))| caller.is_abandoned() && is_needed(to));
+        let found = messages.find(|(_, it)| it.caller.is_abandoned() && is_needed(&it.to));
         found.map(|(id, _)| *id)
     }
 

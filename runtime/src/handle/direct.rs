@@ -11,7 +11,18 @@ use crate::api::error::{CallError, RequestError, SendError};
 #[cfg(feature = "internal")]
 use crate::api::events::{AGENT_REQUEST_PREFIX, Events};
 use crate::command::owner::Accepted;
-use crate::command::{Call, Kind, Message, Reply};
+use crate::command::{Call, CommandSender, Kind, Message, Reply};
+
+/// Causes a turn of the driver when an unfinished request is dropped, so that the driver withdraws it.
+struct Withdrawal<'a>(Option<&'a CommandSender>);
+
+impl Drop for Withdrawal<'_> {
+    fn drop(&mut self) {
+        if let Some(sender) = self.0 {
+            sender.wake();
+        }
+    }
+}
 
 impl Handle {
     /// Sends a message of up to 8 MiB to one member and waits for the acknowledgement.
@@ -54,6 +65,9 @@ impl Handle {
     /// once. Requests and replies have the transport and the limits of [`send`](Self::send). The timeout
     /// includes any wait for a slot. While the oldest waiting request has used half of its timeout, the newest gets
     /// the next slot.
+    ///
+    /// Dropping the future withdraws the request: nothing more of it is sent. If it has been sent, the member may
+    /// still serve it.
     ///
     /// Payloads that begin with the bytes `b"\xff\x00serf-agent\x00\x9d\xc1\x7e"` are reserved for the `serf` agent, and
     /// no subscription receives them.
@@ -182,12 +196,16 @@ impl Handle {
         let member = member.to_owned();
         let payload = payload.to_owned();
         let since = timeout.and(self.home.as_ref()).map(|_| self.node_time());
-        self.call(Call::Send(Message {
+        let message = Message {
             member,
             payload,
             timeout,
             since,
-        }))
-        .await
+        };
+        // It is declared first, so the driver finds the reply's channel closed.
+        let mut withdrawal = Withdrawal(timeout.map(|_| &self.shared.sender));
+        let outcome = self.call(Call::Send(message)).await;
+        withdrawal.0 = None;
+        outcome
     }
 }

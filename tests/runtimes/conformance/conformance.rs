@@ -116,6 +116,7 @@ macro_rules! conformance {
             a_leave_that_reaches_no_member_is_incomplete
             a_request_ends_when_its_server_restarts
             a_request_ends_when_its_subscription_is_dropped
+            a_dropped_request_is_withdrawn_unless_it_has_been_sent
             each_request_goes_to_one_of_the_subscribers_that_share_them
             a_subscriber_that_is_stuck_gets_no_request_while_another_waits
         );

@@ -192,6 +192,41 @@ pub async fn a_request_ends_when_its_subscription_is_dropped<R: Runtime>() {
     assert_eq!(reply, unanswered(StreamFailure::NoHandler));
 }
 
+pub async fn a_dropped_request_is_withdrawn_unless_it_has_been_sent<R: Runtime>() {
+    const SLOTS: u64 = 256;
+    let (server, _, client) = pair::<R>(unrepeating).await;
+    // No request reaches a server that is down, so they wait on the link or for a slot.
+    server.shutdown().await;
+    let calls = async {
+        let ask = |_| client.request("server", &[0; 500], Duration::MAX);
+        panic!("{:?}", all((0..300).map(ask)).await);
+    };
+    let give_up = eventually::<R>("the slots should fill", async || {
+        client.stats().await.unwrap().counters.messages_sent == SLOTS
+    });
+    or(calls, give_up).await;
+    eventually::<R>("the requests should end", async || {
+        client.stats().await.unwrap().counters.failed_messages >= SLOTS
+    })
+    .await;
+    // The datagrams that have left must not find the next server.
+    R::sleep(BRIEF).await;
+
+    let again = unrepeating("server").bind(server.bind_addr().to_string());
+    let (server, _) = rebind::<R>(again).await;
+    let mut requests = server.subscribe([EventFilter::Requests]);
+    let seeds = [client.bind_addr().to_string()];
+    server.join_with(&seeds, JoinOptions::new()).await.unwrap();
+    let serve = async {
+        let request = next_request::<R>(&mut requests).await;
+        assert!(*request.payload == *b"wanted", "a dropped request has come");
+        server.reply(&request, b"").await.unwrap();
+    };
+    let (reply, ()) = zip(client.request("server", b"wanted", LONG), serve).await;
+    reply.unwrap();
+    assert_eq!(server.stats().await.unwrap().counters.messages, 1);
+}
+
 pub async fn each_request_goes_to_one_of_the_subscribers_that_share_them<R: Runtime>() {
     let (server, _, client) = pair::<R>(patient).await;
     let by_key = Sharing::by_key(3, |_, payload| u64::from(payload[0]) * 2);

@@ -137,6 +137,16 @@ impl Link {
         self.queue.push_back(item);
     }
 
+    /// Removes the items of a direct message, so that they are neither sent nor repeated.
+    pub(super) fn withdraw(&mut self, message: u32) {
+        let is_other = |item: &Item| item.message != Some(message);
+        self.queue.retain(is_other);
+        self.queued_bytes = self.queue.iter().map(|item| item.size).sum();
+        for packet in &mut self.in_flight {
+            packet.items.retain(is_other);
+        }
+    }
+
     /// Returns when the next packet may be sent; `None` if there is none or it needs an ack first.
     pub(super) fn ready_at(&self, room: usize, cx: &Cx) -> Option<Instant> {
         let window = if self.is_silent() || self.losses >= BACKOFF_TIMEOUTS {
