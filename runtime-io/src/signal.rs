@@ -1,17 +1,19 @@
 //! The signals of the process. Each item behaves as the one of its name in [`tokio::signal`].
 //!
-//! On a simulated node, a request to stop is SIGTERM, or SIGINT for a service that handles only that. No other signal is sent.
+//! On a simulated node, a request to stop is SIGTERM, unless the test selects SIGINT. No other signal is sent.
 
 use std::io;
 
-use crate::simulated::{Handler, Host, INTERRUPT};
+use crate::simulated::{Handler, Host, StopSignal};
 
 /// Waits for SIGINT. The process handles it from the first poll on.
 pub async fn ctrl_c() -> io::Result<()> {
     let Some(host) = Host::current() else {
         return tokio::signal::ctrl_c().await;
     };
-    Handler::new(host, INTERRUPT).recv().await;
+    Handler::new(host, StopSignal::Interrupt as i32)
+        .recv()
+        .await;
     Ok(())
 }
 

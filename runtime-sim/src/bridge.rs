@@ -152,6 +152,7 @@ impl Bridge {
         match self.executor.next() {
             Some(Ready::Task(id)) => self.poll(id, world),
             Some(Ready::Node(node)) => {
+                self.catch_up(node, world);
                 self.turn(node, world);
                 if let Some(runtimes) = &self.runtimes {
                     runtimes.notice_wake_ups(node);
@@ -201,6 +202,9 @@ impl Bridge {
 
     fn take_notices(&mut self, world: &mut World) {
         while let Some((node, notice)) = world.next_notice() {
+            if matches!(notice, Notice::Action(..) | Notice::Ready) {
+                self.catch_up(node, world);
+            }
             timeline::enter(Some(node), world);
             match notice {
                 Notice::Started { joined } => self.start(node, joined, world),
@@ -209,7 +213,7 @@ impl Bridge {
                 Notice::Ready => self.resume(node),
                 Notice::Stopped => self.stop(node, world),
                 Notice::Crashed => {
-                    timeline::add("was killed");
+                    timeline::add_end("was killed");
                     self.kill(node, world);
                 }
             }

@@ -47,13 +47,16 @@ impl<S: 'static> Cluster<S> {
         lookups: Rc<Lookups>,
         world: &World,
     ) -> Self {
+        let healed_since = world
+            .healed_since()
+            .map(|it| it.max(world.last_failed_call()));
         Self {
             services: services.into(),
             programs,
             shown: MAIN,
             lookups,
             elapsed: world.now().since(Instant::ZERO),
-            healed_for: world.healed_since().map(|it| world.now().since(it)),
+            healed_for: healed_since.map(|it| world.now().since(it)),
             state: PhantomData,
         }
     }

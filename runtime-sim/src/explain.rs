@@ -29,22 +29,25 @@ pub(crate) fn details(scenario: &Trial, report: &Report, timeline: &Timeline) ->
             text += &format!("\n{line}");
         }
     }
-    for (title, lines) in traffic_behind(report, timeline) {
+    for (title, lines) in calls_behind(report, timeline) {
         text += &format!("\n{title}:\n{}", lines.join("\n"));
     }
     text
 }
 
-/// Returns the titles and lines of the traffic behind a failure, from the first node that it names and that has any.
-fn traffic_behind(report: &Report, timeline: &Timeline) -> Vec<(String, Vec<String>)> {
+/// Returns the titles and lines of the traffic and the file calls behind a failure. The traffic is that of the first
+/// node that it names and that has any.
+fn calls_behind(report: &Report, timeline: &Timeline) -> Vec<(String, Vec<String>)> {
     let words = report
         .failure
         .iter()
         .flat_map(|it| it.found.split_whitespace());
     let words = words.map(|word| word.trim_matches(|letter: char| letter.is_ascii_punctuation()));
-    let names = words.filter_map(|word| Name::new(word).ok());
-    let mut lists = names.map(|name| timeline.traffic.behind(&name));
-    lists.find(|it| !it.is_empty()).unwrap_or_default()
+    let names = Vec::from_iter(words.filter_map(|word| Name::new(word).ok()));
+    let mut traffic = names.iter().map(|name| timeline.traffic.behind(name));
+    let mut lists = traffic.find(|it| !it.is_empty()).unwrap_or_default();
+    lists.extend(timeline.files.behind(&names));
+    lists
 }
 
 #[cfg(feature = "report")]
@@ -68,7 +71,7 @@ pub(crate) fn write_report(
         "Faults and their nodes",
         &faults(scenario, report),
     ));
-    for (title, lines) in traffic_behind(report, timeline) {
+    for (title, lines) in calls_behind(report, timeline) {
         page.sections.push(html::list(&title, &lines));
     }
     let note = format!(

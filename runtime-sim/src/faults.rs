@@ -11,6 +11,9 @@ pub(crate) const MOST_DISKS: usize = 1_000;
 
 /// Draws a scenario: `nodes` nodes, faults of [every kind](FaultKind) for `duration`, and then a minute without.
 ///
+/// Some faults strike just before or after a call, such as a write or a send. In a cluster of up to 50 nodes those often
+/// strike all nodes, so that every copy of a record is affected.
+///
 /// The faults overlap, and all of them end, so that all nodes run at the end. In a cluster of up to 1,000 nodes,
 /// each keeps a snapshot and a store. [`Trial::to_toml`] shows the scenario, as a file to keep or to edit. Another
 /// version of this crate may draw other faults from the same seed, and further kinds.
@@ -78,7 +81,11 @@ fn draw(kinds: &[FaultKind], seed: u64, nodes: usize, duration: Duration) -> Mod
 fn sizes(kind: FaultKind) -> RangeInclusive<usize> {
     match kind {
         FaultKind::PartialPartition => 3..=Cluster::MOST,
-        FaultKind::Partition | FaultKind::SlowLink | FaultKind::NewMembers => 2..=Cluster::MOST,
+        FaultKind::Partition
+        | FaultKind::SlowLink
+        | FaultKind::Duplicate
+        | FaultKind::Reset
+        | FaultKind::NewMembers => 2..=Cluster::MOST,
         FaultKind::ColdStart => 1..=FaultKind::MOST_COLD,
         FaultKind::ClusterRestart | FaultKind::ClusterPowerLoss => 1..=MOST_STOPPED,
         _ => 1..=Cluster::MOST,

@@ -82,6 +82,8 @@ pub(crate) struct History {
     pub(crate) has_asked_to_stop: bool,
     /// Whether the service itself has called `Handle::request_stop`, once that has been called.
     pub(crate) is_stop_request_own: Option<bool>,
+    /// Whether it has given its node something to send, since that was last drained.
+    pub(crate) is_sending: bool,
     /// When it has last slept for no time, on the host's clock.
     yielded_at: Option<Instant>,
     /// Its queries in flight. The scenario may send others.
@@ -162,6 +164,14 @@ impl Owner for Reporter<'_> {
 
     fn accepted(&mut self, command: Accepted<'_>) {
         messages::command(command);
+        self.history.is_sending |= matches!(
+            command,
+            Accepted::Send { .. }
+                | Accepted::Exchange { .. }
+                | Accepted::UserEvent { .. }
+                | Accepted::Query { .. }
+                | Accepted::Respond { .. }
+        );
         let process = &mut self.process;
         match command {
             Accepted::Join { replay: false } => process.record(Operation::Join),
@@ -233,6 +243,8 @@ pub(crate) struct HostClocks {
     /// In nanoseconds, modulo 2^64.
     uptime_offset: AtomicU64,
     wall_offset: AtomicU64,
+    /// How far both are behind, in nanoseconds.
+    lag: AtomicU64,
 }
 
 impl HostClocks {
@@ -242,6 +254,7 @@ impl HostClocks {
             started: process.now(),
             uptime_offset: AtomicU64::new(0),
             wall_offset: AtomicU64::new(0),
+            lag: AtomicU64::new(0),
         };
         clocks.sync(process);
         clocks
@@ -261,8 +274,15 @@ impl HostClocks {
         self.started.since(Instant::ZERO) + self.uptime()
     }
 
+    /// Sets the clocks back, while the process runs the tasks of a timer that has expired so long ago.
+    #[cfg(feature = "tokio")]
+    pub(crate) fn set_lag(&self, lag: Duration) {
+        self.lag.store(lag.as_nanos() as u64, Relaxed);
+    }
+
     fn read(&self, offset: &AtomicU64) -> Duration {
-        Duration::from_nanos(self.world.load(Relaxed).wrapping_add(offset.load(Relaxed)))
+        let present = self.world.load(Relaxed).wrapping_add(offset.load(Relaxed));
+        Duration::from_nanos(present.saturating_sub(self.lag.load(Relaxed)))
     }
 }
 

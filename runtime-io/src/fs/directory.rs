@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::either::Either::{self, Real, Simulated};
-use crate::simulated::{Host, Status};
+use crate::simulated::{Host, Status, Volume};
 
 /// Like [`std::fs::Metadata`], without times and permissions.
 #[derive(Debug, Clone)]
@@ -75,7 +75,7 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     let path = path.as_ref().to_owned();
     match Host::current() {
         Some(host) => host
-            .on_disk(move |volume| volume.status(&path))
+            .on_path("metadata", path, |volume, path| volume.status(path))
             .await
             .map(Metadata),
         None => Ok(Metadata::of(&tokio::fs::metadata(path).await?)),
@@ -86,7 +86,7 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     let path = path.as_ref().to_owned();
     Ok(ReadDir(match Host::current() {
-        Some(host) => Simulated(host.on_disk(move |volume| volume.list(&path)).await?),
+        Some(host) => Simulated(host.on_path("read_dir", path, Volume::list).await?),
         None => Real(tokio::fs::read_dir(path).await?),
     }))
 }

@@ -18,7 +18,10 @@ macro_rules! on_one_path {
         pub async fn $name(path: impl AsRef<Path>) -> io::Result<$output> {
             let path = path.as_ref().to_owned();
             match Host::current() {
-                Some(host) => host.on_disk(move |volume| Volume::$name(volume, &path)).await,
+                Some(host) => {
+                    let call = |volume: &mut Volume, path: &Path| volume.$name(path);
+                    host.on_path(stringify!($name), path, call).await
+                }
                 None => tokio::fs::$name(path).await,
             }
         }
@@ -32,8 +35,6 @@ on_one_path! {
     create_dir -> ();
     /// Creates a directory and its missing parents.
     create_dir_all -> ();
-    /// Returns the contents of a file.
-    read -> Vec<u8>;
     /// Removes an empty directory.
     remove_dir -> ();
     /// Removes a directory with all that is in it.
@@ -42,6 +43,15 @@ on_one_path! {
     remove_file -> ();
     /// Returns whether there is a file or a directory at this path.
     try_exists -> bool;
+}
+
+/// Returns the contents of a file.
+pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    let path = path.as_ref().to_owned();
+    match Host::current() {
+        Some(host) => host.read_file(path).await,
+        None => tokio::fs::read(path).await,
+    }
 }
 
 /// Returns the contents of a file, which must be UTF-8.
@@ -74,7 +84,7 @@ pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u6
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let (from, to) = (from.as_ref().to_owned(), to.as_ref().to_owned());
     match Host::current() {
-        Some(host) => host.on_disk(move |volume| volume.rename(&from, &to)).await,
+        Some(host) => host.rename(from, to).await,
         None => tokio::fs::rename(from, to).await,
     }
 }

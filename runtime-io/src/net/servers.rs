@@ -13,10 +13,13 @@ impl axum::serve::Listener for super::TcpListener {
                 let (stream, peer) = axum::serve::Listener::accept(listener).await;
                 (super::TcpStream(Real(stream)), peer)
             }
-            // This fails only once the process has ended.
-            Simulated(_) => match Self::accept(self).await {
-                Ok(accepted) => accepted,
-                Err(_) => std::future::pending().await,
+            Simulated(_) => loop {
+                // As axum does, this waits after any error but that of one connection.
+                match Self::accept(self).await {
+                    Ok(accepted) => return accepted,
+                    Err(error) if error.kind() == std::io::ErrorKind::ConnectionAborted => {}
+                    Err(_) => tokio::time::sleep(std::time::Duration::from_secs(1)).await,
+                }
             },
         }
     }

@@ -1,8 +1,7 @@
-//! The time that a disk takes, and the handle to an open file.
+//! The handle to an open file.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice, SeekFrom};
-use std::ops::Range;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -10,91 +9,16 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
-use tokio::sync::oneshot::{self, Receiver, Sender};
+use tokio::sync::oneshot::Receiver;
 
-use super::content::Status;
+use super::disk::transfer_time;
 use super::errno::Errno;
 use super::host::{Host, State, ended, lock};
-use super::volume::{Access, Inode, Volume};
+use super::inode::{Access, Opened, Status};
+use super::notes::{Excerpt, Topic};
 
-/// The microseconds of a call that the page cache answers, including the way to tokio's pool of threads.
-const CALL: Range<u64> = 20..200;
-const BYTES_PER_MICROSECOND: u64 = 500;
-
-/// The microseconds of most syncs, and of the one in eight that is slow.
-const FAST_SYNC: Range<u64> = 200..900;
-const SLOW_SYNC: Range<u64> = 5_000..50_000;
-
-/// The most bytes of one write, as in tokio.
-const MAX_WRITE: usize = 2 * 1024 * 1024;
-
-fn transfer_time(bytes: usize) -> Duration {
-    Duration::from_micros(bytes as u64 / BYTES_PER_MICROSECOND)
-}
-
-impl State {
-    /// Begins a call, which takes `extra` longer than usual. It goes on even if nobody waits for it any more.
-    fn call<T: Send + 'static>(
-        &mut self,
-        extra: Duration,
-        result: Sender<T>,
-        call: impl FnOnce(&mut Volume) -> T + Send + 'static,
-    ) {
-        let delay = self.random.micros(CALL) + extra;
-        self.after_on_disk(delay, move |state| {
-            drop(result.send(call(&mut state.volume)))
-        });
-    }
-}
-
-impl Host {
-    fn begin<T: Send + 'static>(
-        &self,
-        extra: Duration,
-        call: impl FnOnce(&mut Volume) -> T + Send + 'static,
-    ) -> Receiver<T> {
-        let (sender, result) = oneshot::channel();
-        self.lock().call(extra, sender, call);
-        result
-    }
-
-    /// Waits as long as work takes to reach tokio's pool of threads, and to come back.
-    pub(crate) async fn reach_pool(&self) {
-        // This fails only if the process has ended.
-        let _ = self.begin(Duration::ZERO, |_| ()).await;
-    }
-
-    /// Makes a call to the file system, once its time has passed.
-    pub(crate) async fn on_disk<T: Send + 'static>(
-        &self,
-        call: impl FnOnce(&mut Volume) -> io::Result<T> + Send + 'static,
-    ) -> io::Result<T> {
-        self.begin(Duration::ZERO, call)
-            .await
-            .map_err(|_| ended())?
-    }
-
-    /// Empties a file, and then writes it. The process can be killed in between.
-    pub(crate) async fn write_file(&self, path: PathBuf, bytes: Vec<u8>) -> io::Result<()> {
-        let access = Access {
-            write: true,
-            create: true,
-            truncate: true,
-            ..Access::default()
-        };
-        let (sender, result) = oneshot::channel();
-        let delay = self.lock().random.micros(CALL);
-        self.lock().after_on_disk(delay, move |state| {
-            let opened = state.volume.open(&path, access);
-            state.call(transfer_time(bytes.len()), sender, move |volume| {
-                let len = bytes.len();
-                let is_whole = volume.write(&opened?, 0, bytes) == len;
-                is_whole.then_some(()).ok_or(Errno::NO_SPACE)
-            });
-        });
-        Ok(result.await.map_err(|_| ended())??)
-    }
-}
+/// The most bytes of one read or write, as in tokio.
+const MAX_TRANSFER: usize = 2 * 1024 * 1024;
 
 /// What the file is doing in the background. As in tokio, that is one thing at a time.
 #[derive(Debug)]
@@ -152,7 +76,9 @@ impl Background {
 #[derive(Debug)]
 pub(crate) struct OpenFile {
     host: Host,
-    inode: Inode,
+    file: Opened,
+    /// The name under which it was opened.
+    path: PathBuf,
     access: Access,
     /// Clones of the handle share it.
     position: Arc<Mutex<u64>>,
@@ -161,12 +87,12 @@ pub(crate) struct OpenFile {
 
 impl OpenFile {
     pub(crate) async fn open(host: Host, path: PathBuf, access: Access) -> io::Result<Self> {
-        let inode = host
-            .on_disk(move |volume| Ok(volume.open(&path, access)?))
-            .await?;
+        let name = path.clone();
+        let open = move |state: &mut State| Ok(state.open(&name, access)?);
         Ok(Self {
+            file: host.perform(open).await?,
             host,
-            inode,
+            path,
             access,
             position: Arc::default(),
             background: Mutex::default(),
@@ -175,10 +101,11 @@ impl OpenFile {
 
     pub(crate) async fn try_clone(&self) -> io::Result<Self> {
         self.idle().await?;
-        self.host.on_disk(|_| Ok(())).await?;
+        self.host.perform(|_| Ok(())).await?;
         Ok(Self {
             host: self.host.clone(),
-            inode: self.inode.clone(),
+            file: self.file.clone(),
+            path: self.path.clone(),
             access: self.access,
             position: Arc::clone(&self.position),
             background: Mutex::default(),
@@ -186,25 +113,14 @@ impl OpenFile {
     }
 
     pub(crate) async fn status(&self) -> io::Result<Status> {
-        let inode = self.inode.clone();
-        self.host.on_disk(move |_| Ok(inode.status())).await
+        self.idle().await?;
+        let file = self.file.clone();
+        self.host.perform(move |_| Ok(file.inode.status())).await
     }
 
     pub(crate) async fn sync_all(&self) -> io::Result<()> {
         self.idle().await?;
-        let (time, through) = {
-            let mut state = self.host.lock();
-            let is_slow = state.random.below(8) == 0;
-            let time = state
-                .random
-                .micros(if is_slow { SLOW_SYNC } else { FAST_SYNC });
-            (time, state.volume.latest)
-        };
-        let inode = self.inode.clone();
-        let synced = self
-            .host
-            .begin(time, move |volume| volume.sync(&inode, through));
-        synced.await.map_err(|_| ended())
+        self.host.sync(self.file.clone(), self.path.clone()).await
     }
 
     pub(crate) async fn sync_data(&self) -> io::Result<()> {
@@ -216,10 +132,13 @@ impl OpenFile {
         if !self.access.writes() {
             return Err(Errno::INVALID.into());
         }
-        let inode = self.inode.clone();
-        self.host
-            .on_disk(move |volume| Ok(volume.resize(&inode, len)?))
-            .await
+        let (file, path) = (self.file.clone(), self.path.clone());
+        let resize = move |state: &mut State| {
+            let result = state.volume.resize(&file.inode, len);
+            state.note_call(format_args!("set_len {path:?} to {len}"), result.err());
+            Ok(result?)
+        };
+        self.host.perform(resize).await
     }
 
     async fn idle(&self) -> io::Result<()> {
@@ -236,12 +155,13 @@ impl AsyncRead for OpenFile {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let mut background = lock(&self.background);
+        let most = buf.remaining().min(MAX_TRANSFER);
         // The bytes are copied when the time is over, so a read that is cancelled takes none.
         while !matches!(ready!(background.poll_idle(cx))?, Some(Ended::Read)) {
-            if buf.remaining() == 0 {
+            if most == 0 {
                 return Poll::Ready(Ok(()));
             }
-            let time = transfer_time(buf.remaining().min(self.inode.len()));
+            let time = transfer_time(most.min(self.file.inode.len()));
             background.task = Some(Task::Read(self.host.begin(time, |_| ())));
         }
         if !self.access.read {
@@ -249,12 +169,14 @@ impl AsyncRead for OpenFile {
         }
         let mut position = lock(&self.position);
         let offset = usize::try_from(*position).unwrap_or(usize::MAX);
-        let len = self.inode.read(offset, |bytes| {
-            let len = bytes.len().min(buf.remaining());
-            buf.put_slice(&bytes[..len]);
-            len
-        })?;
-        *position += len as u64;
+        let bytes = self.file.inode.read(offset, most)?;
+        buf.put_slice(&bytes);
+        *position += bytes.len() as u64;
+        let (path, len, bytes) = (&self.path, bytes.len(), Excerpt(&bytes));
+        self.host.lock().note(
+            Topic::Call,
+            format_args!("called read {path:?} at offset {offset}: {len} bytes, {bytes}"),
+        );
         Poll::Ready(Ok(()))
     }
 }
@@ -277,19 +199,23 @@ impl AsyncWrite for OpenFile {
         ready!(background.poll_flush(cx))?;
         let mut bytes = Vec::new();
         for buf in bufs {
-            bytes.extend_from_slice(&buf[..buf.len().min(MAX_WRITE - bytes.len())]);
+            bytes.extend_from_slice(&buf[..buf.len().min(MAX_TRANSFER - bytes.len())]);
         }
         let len = bytes.len();
-        let (inode, access) = (self.inode.clone(), self.access);
+        let (file, path, access) = (self.file.clone(), self.path.clone(), self.access);
         let position = Arc::clone(&self.position);
-        let write = move |volume: &mut Volume| {
+        let write = move |state: &mut State| {
             if len == 0 || !access.writes() {
                 return (len > 0).then_some(Errno::BAD_DESCRIPTOR);
             }
             let mut position = lock(&position);
             let chosen = usize::try_from(*position).unwrap_or(usize::MAX);
-            let offset = if access.append { inode.len() } else { chosen };
-            let written = volume.write(&inode, offset, bytes);
+            let offset = if access.append {
+                file.inode.len()
+            } else {
+                chosen
+            };
+            let written = state.write(&file.inode, &path, offset, &bytes);
             *position = (offset + written) as u64;
             (written < len).then_some(Errno::NO_SPACE)
         };
@@ -316,8 +242,8 @@ impl AsyncSeek for OpenFile {
         if background.task.is_some() {
             return Err(io::Error::other("another operation on the file is pending"));
         }
-        let (inode, position) = (self.inode.clone(), Arc::clone(&self.position));
-        let seek = move |_: &mut Volume| {
+        let (inode, position) = (self.file.inode.clone(), Arc::clone(&self.position));
+        let seek = move |_: &mut State| {
             let mut position = lock(&position);
             let reached = match target {
                 SeekFrom::Start(offset) => Some(offset),

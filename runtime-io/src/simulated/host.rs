@@ -12,9 +12,10 @@ use std::{fmt, io, mem};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use serf_sim::Instant;
-use serf_sim::hosting::Packet;
+use serf_sim::hosting::{Call, Packet, Traps};
 use tokio::sync::oneshot;
 
+use super::notes::{Note, Topic};
 use super::ports::Ports;
 use super::signals::Signals;
 use super::tcp::Tcp;
@@ -35,6 +36,19 @@ thread_local! {
 /// The address of each name.
 pub type Names = Arc<Mutex<BTreeMap<String, IpAddr>>>;
 
+/// The error of a lookup that may succeed later, which is `EAI_AGAIN`.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct TemporaryFailure;
+
+impl fmt::Display for TemporaryFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("failed to lookup address information: Temporary failure in name resolution")
+    }
+}
+
+impl std::error::Error for TemporaryFailure {}
+
 /// What a new process gets.
 #[derive(Debug)]
 pub struct Setup {
@@ -48,6 +62,8 @@ pub struct Setup {
     pub seed: u64,
     /// The size of its disk in bytes, if that is a new one.
     pub disk_size: u64,
+    /// Whether it keeps [notes](Host::take_notes).
+    pub keeps_notes: bool,
 }
 
 /// How a process ends.
@@ -80,6 +96,10 @@ pub(super) struct State {
     pub(super) tcp: Tcp,
     pub(super) udp: Udp,
     pub(super) volume: Volume,
+    pub(super) traps: Traps,
+    /// Set once a fault has ended the process at a call.
+    pub(super) is_halted: bool,
+    pub(super) notes: Option<Vec<Note>>,
 }
 
 impl State {
@@ -104,16 +124,31 @@ impl State {
 
     /// Sends a packet to the host with this address.
     pub(super) fn send(&mut self, to: IpAddr, packet: Packet) {
+        if self.is_halted {
+            return;
+        }
         if self.ports.is_own(to) {
             self.after(LOOPBACK, |state| state.receive(packet));
         } else {
-            self.outgoing.push(packet);
+            self.emit(packet);
         }
     }
 
     /// Passes a packet to the world, which knows where it goes.
     pub(super) fn emit(&mut self, packet: Packet) {
         self.outgoing.push(packet);
+    }
+
+    fn look_up(&mut self, name: &str) -> io::Result<IpAddr> {
+        if name == "localhost" {
+            return Ok(Ipv4Addr::LOCALHOST.into());
+        }
+        if self.fails(Call::Lookup) {
+            self.note(Topic::Network, format_args!("failed to look up {name:?}"));
+            return Err(io::Error::other(TemporaryFailure));
+        }
+        let unknown = || io::Error::other(format!("no simulated host has the name '{name}'"));
+        lock(&self.names).get(name).copied().ok_or_else(unknown)
     }
 
     fn receive(&mut self, packet: Packet) {
@@ -151,6 +186,9 @@ impl Host {
             tcp: Tcp::new(setup.number),
             udp: Udp::default(),
             volume: Volume::new(setup.disk_size, Random::new(!setup.seed)),
+            traps: Traps::default(),
+            is_halted: false,
+            notes: setup.keeps_notes.then(Vec::new),
             random,
         })))
     }
@@ -160,24 +198,42 @@ impl Host {
         mem::swap(&mut self.lock().volume, &mut earlier.lock().volume);
     }
 
-    /// Loses or tears what has not been synced.
-    pub fn lose_unsynced(&self) {
-        self.lock().volume.lose_power();
+    /// Forgets the writes whose sync has failed, as the page cache does at some time. Call it before a process starts.
+    pub fn evict_failed_writes(&self) {
+        let mut state = self.lock();
+        for loss in state.volume.evict() {
+            state.note(Topic::Damage, format_args!("lost to a failed sync {loss}"));
+        }
     }
 
-    /// Sets the time on the host's clock and the state of its disk, and does the work that is due.
-    pub fn advance(&self, now: Instant, is_disk_full: bool) {
+    /// Loses or tears what has not been synced. If the loss `tears`, each file keeps all but the end of its last write.
+    pub fn lose_unsynced(&self, tears: bool) {
+        let mut state = self.lock();
+        for loss in state.volume.lose_power(tears) {
+            state.note(Topic::Damage, format_args!("lost with its power {loss}"));
+        }
+    }
+
+    /// Sets the time on the host's clock and the state of its disk.
+    pub fn set_time(&self, now: Instant, is_disk_full: bool) {
         let mut state = self.lock();
         state.now = now;
         state.volume.is_full = is_disk_full;
-        while let Some(first) = state.jobs.first_entry()
+    }
+
+    /// Does the work that is due.
+    pub fn run_due_jobs(&self) {
+        let mut state = self.lock();
+        let now = state.now;
+        while !state.is_halted
+            && let Some(first) = state.jobs.first_entry()
             && first.key().0 <= now
         {
             (first.remove().run)(&mut state);
         }
     }
 
-    /// Returns when to [advance](Self::advance) next.
+    /// Returns when to [run its jobs](Self::run_due_jobs) next.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         self.lock().jobs.first_key_value().map(|((at, _), _)| *at)
@@ -202,7 +258,16 @@ impl Host {
                 (job.run)(&mut state);
             }
         }
+        // The operating system outlives a process that was halted at a call.
+        state.is_halted = false;
         state.close_all(ending == Ending::PowerLoss);
+    }
+
+    /// Returns the host whose code is running on this thread, if any is.
+    #[must_use]
+    pub fn running() -> Option<Self> {
+        let current = CURRENT.try_with(|current| current.try_borrow().ok()?.clone()?);
+        current.ok().flatten()
     }
 
     /// Returns the host whose code is running, or `None` outside of a simulation.
@@ -214,18 +279,19 @@ impl Host {
         ))
     }
 
+    /// Returns the address of a name at once. If a fault makes that fail, the error wraps a [`TemporaryFailure`].
+    pub fn look_up(&self, name: &str) -> io::Result<IpAddr> {
+        self.lock().look_up(name)
+    }
+
     pub(crate) async fn resolve(&self, name: String) -> io::Result<IpAddr> {
         let (sender, found) = oneshot::channel();
         {
             let mut state = self.lock();
             let delay = state.random.micros(LOOKUP);
             state.after(delay, move |state| {
-                let own = (name == "localhost").then_some(Ipv4Addr::LOCALHOST.into());
-                let ip = own.or_else(|| lock(&state.names).get(&name).copied());
-                let unknown =
-                    || io::Error::other(format!("no simulated host has the name '{name}'"));
                 // The caller may have stopped waiting.
-                let _ = sender.send(ip.ok_or_else(unknown));
+                let _ = sender.send(state.look_up(&name));
             });
         }
         found.await.unwrap_or_else(|_| Err(ended()))

@@ -4,7 +4,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
-use super::host::{Host, ended};
+use serf_sim::hosting::Call;
+
+use super::errno::Errno;
+use super::host::{Host, State, ended};
+use super::notes::Topic;
 use super::stream::Stream;
 use super::tcp::{Backlog, Options};
 
@@ -46,13 +50,33 @@ impl Listener {
     }
 
     pub(crate) fn poll_accept(&self, cx: &Context<'_>) -> Poll<io::Result<(Stream, SocketAddr)>> {
-        let tcp = &mut self.host.lock().tcp;
-        let backlog = tcp.listeners.get_mut(&self.addr).ok_or_else(ended)?;
-        let Some(end) = backlog.ends.pop_front() else {
+        let mut state = self.host.lock();
+        let backlog = state.tcp.listeners.get_mut(&self.addr).ok_or_else(ended)?;
+        let Some(&end) = backlog.ends.front() else {
             return backlog.waiters.wait(cx);
         };
-        let peer = tcp.connections.get(&end).ok_or_else(ended)?.peer;
+        let fails = state.fails(Call::Accept);
+        // Without a free descriptor the connection stays. Some must go, or a loop that tries again would never wait.
+        if fails && state.random.below(2) == 0 {
+            return Poll::Ready(Err(state.fail_accept(Errno::TOO_MANY_FILES)));
+        }
+        if let Some(backlog) = state.tcp.listeners.get_mut(&self.addr) {
+            backlog.ends.pop_front();
+        }
+        if fails {
+            state.close(end, true);
+            return Poll::Ready(Err(state.fail_accept(Errno::ABORTED)));
+        }
+        let peer = state.tcp.connections.get(&end).ok_or_else(ended)?.peer;
         Poll::Ready(Ok((Stream::new(self.host.clone(), end), peer)))
+    }
+}
+
+impl State {
+    fn fail_accept(&mut self, error: Errno) -> io::Error {
+        let text = format_args!("failed to accept a connection: {error}");
+        self.note(Topic::Network, text);
+        error.into()
     }
 }
 

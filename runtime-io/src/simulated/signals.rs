@@ -6,8 +6,14 @@ use std::task::{Context, Poll};
 
 use super::host::{Host, Waiters};
 
-pub(crate) const INTERRUPT: i32 = 2;
-const TERMINATE: i32 = 15;
+/// The signal with which a supervisor asks a process to stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StopSignal {
+    /// SIGINT.
+    Interrupt = 2,
+    /// SIGTERM.
+    Terminate = 15,
+}
 
 /// Those that the process handles, by their numbers. As on tokio, it never ceases to.
 pub(super) type Signals = BTreeMap<i32, Deliveries>;
@@ -19,18 +25,16 @@ pub(super) struct Deliveries {
 }
 
 impl Host {
-    /// Sends SIGTERM, or SIGINT if the process handles only that. Returns `false` if it handles neither.
+    /// Sends a signal. Returns `false` if the process does not handle it, and so dies of it.
     #[must_use]
-    pub fn signal_stop(&self) -> bool {
+    pub fn signal_stop(&self, signal: StopSignal) -> bool {
         let signals = &mut self.lock().signals;
-        for number in [TERMINATE, INTERRUPT] {
-            if let Some(deliveries) = signals.get_mut(&number) {
-                deliveries.count += 1;
-                deliveries.waiters.wake();
-                return true;
-            }
-        }
-        false
+        let Some(deliveries) = signals.get_mut(&(signal as i32)) else {
+            return false;
+        };
+        deliveries.count += 1;
+        deliveries.waiters.wake();
+        true
     }
 }
 

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::BufMut;
-use serf_sim::hosting::{End, Signal};
+use serf_sim::hosting::{Call, End, Signal};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 use tokio::task::coop;
 
@@ -183,6 +183,9 @@ impl Stream {
     }
 
     fn poll_ready(&self, cx: &Context<'_>, interest: Interest) -> Poll<io::Result<Ready>> {
+        if self.socket.host.is_halted() {
+            return Poll::Pending;
+        }
         self.with(|connection| {
             let ready = readiness(connection, interest);
             if !ready.is_empty() {
@@ -232,9 +235,11 @@ impl Stream {
         })??;
         let len = bytes.len();
         if len > 0 {
-            let mut state = self.socket.host.lock();
-            state.signal(self.socket.end, Signal::Data(bytes));
-            state.probe_while_full(self.socket.end);
+            let Socket { host, end } = &*self.socket;
+            host.lock().attempt(Call::Send, None, |state, _| {
+                state.signal(*end, Signal::Data(bytes));
+                state.probe_while_full(*end);
+            });
         }
         Ok(len)
     }
@@ -326,7 +331,12 @@ impl AsyncWrite for Stream {
         let budget = ready!(coop::poll_proceed(cx));
         ready!(self.poll_write_ready(cx))?;
         budget.made_progress();
-        Poll::Ready(self.try_write_vectored(bufs))
+        let written = self.try_write_vectored(bufs);
+        // The call in which a fault has ended the process does not return.
+        if self.socket.host.is_halted() {
+            return Poll::Pending;
+        }
+        Poll::Ready(written)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -11,12 +11,14 @@ use serf_sim::Instant;
 use serf_sim::hosting::{End, Packet, Signal};
 
 use super::errno::Errno;
-use super::host::{State, Waiters};
+use super::host::{Host, State, Waiters};
 use super::ports::{as_seen_by, covers};
 use super::probes::{Keepalive, Probes};
 
-/// The bytes that a writer can be ahead of its reader: the buffers of both hosts.
+/// The bytes that a writer can be ahead of its reader, at first and at most: the buffers of both hosts. As on Linux,
+/// they grow while the reader keeps up.
 const WINDOW: usize = 256 * 1024;
+const LARGEST_WINDOW: usize = 4 * 1024 * 1024;
 
 /// The bytes that one [`Signal::Room`] stands for.
 pub(super) const ROOM: usize = WINDOW / 4;
@@ -26,6 +28,9 @@ const PACKET: usize = 1_448;
 
 /// The dials of one connection. The wait after each doubles, and they take 127 s in all.
 const DIALS: u32 = 7;
+
+/// How long Linux asks for the hardware address of a host in its subnet.
+const ARP_TIMEOUT: Duration = Duration::from_millis(3_100);
 
 /// What a service has set on a socket.
 #[derive(Debug, Clone, Copy, Default)]
@@ -57,6 +62,9 @@ pub(super) struct Connection {
     pub(super) freed: usize,
     /// The bytes that can be written.
     pub(super) room: usize,
+    window: usize,
+    /// Whether the last dial went to a host of the subnet that was not there.
+    misses_neighbour: bool,
     pub(super) has_finished: bool,
     pub(super) has_peer_finished: bool,
     pub(super) options: Options,
@@ -82,6 +90,8 @@ impl Connection {
             first_part: None,
             freed: 0,
             room: WINDOW,
+            window: WINDOW,
+            misses_neighbour: false,
             has_finished: false,
             has_peer_finished: false,
             options,
@@ -131,6 +141,30 @@ impl Tcp {
             connections: BTreeMap::new(),
             listeners: BTreeMap::new(),
             latest: u64::from(process) << 32,
+        }
+    }
+}
+
+impl Host {
+    /// Tells whether a dial of this connection has gone to a host of the subnet that is not there.
+    pub fn route_dial(&self, connection: u64, misses_neighbour: bool) {
+        let is_dialer = true;
+        let end = End {
+            connection,
+            is_dialer,
+        };
+        let mut state = self.lock();
+        if let Some(connection) = state.tcp.connections.get_mut(&end) {
+            connection.misses_neighbour = misses_neighbour;
+        }
+        if misses_neighbour {
+            state.after(ARP_TIMEOUT, move |state| {
+                let is_lost =
+                    |it: &&mut Connection| it.phase == Phase::Dialling && it.misses_neighbour;
+                if let Some(connection) = state.tcp.connections.get_mut(&end).filter(is_lost) {
+                    connection.fail(Errno::HOST_UNREACHABLE);
+                }
+            });
         }
     }
 }
@@ -250,7 +284,9 @@ impl State {
                 connection.readers.wake();
             }
             Signal::Room => {
-                connection.room += ROOM;
+                let growth = ROOM.min(LARGEST_WINDOW - connection.window);
+                connection.window += growth;
+                connection.room += ROOM + growth;
                 connection.writers.wake();
             }
             Signal::Finish => {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::BufMut;
 use serf_sim::Instant;
-use serf_sim::hosting::Packet;
+use serf_sim::hosting::{Call, Packet};
 use tokio::io::ReadBuf;
 
 use super::errno::Errno;
@@ -35,6 +35,8 @@ struct Socket {
     /// Whether the peer's port has turned out to be closed, until one call has reported that.
     is_refused: bool,
     readers: Waiters,
+    /// When it was bound, until tokio would know that it is writable.
+    registered_at: Option<Instant>,
     /// When it has last sent, and how many datagrams in that instant.
     burst: Option<(Instant, usize)>,
 }
@@ -54,8 +56,12 @@ impl Socket {
 
     /// Copies what fits of the oldest datagram, and returns its sender.
     fn copy_first(&mut self, buf: &mut ReadBuf<'_>) -> Result<SocketAddr, Errno> {
+        // tokio does not ask the system while the socket is not readable.
+        if self.unread.is_empty() {
+            return Err(Errno::WOULD_BLOCK);
+        }
         self.check_refusal()?;
-        let (from, payload) = self.unread.front().ok_or(Errno::WOULD_BLOCK)?;
+        let (from, payload) = &self.unread[0];
         buf.put_slice(&payload[..payload.len().min(buf.remaining())]);
         Ok(*from)
     }
@@ -103,7 +109,11 @@ impl Datagrams {
     pub(crate) fn bind(host: &Host, addr: SocketAddr) -> io::Result<Self> {
         let state = &mut *host.lock();
         let bound = state.ports.bind(addr, state.udp.0.keys().copied())?;
-        state.udp.0.insert(bound, Socket::default());
+        let socket = Socket {
+            registered_at: Some(state.now),
+            ..Socket::default()
+        };
+        state.udp.0.insert(bound, socket);
         let host = host.clone();
         Ok(Self { host, bound })
     }
@@ -132,11 +142,13 @@ impl Datagrams {
     }
 
     pub(crate) fn try_send(&self, buf: &[u8]) -> io::Result<usize> {
+        self.check_registration()?;
         let peer = self.with(|socket| socket.peer)?;
         self.try_send_to(buf, peer.ok_or(Errno::NO_DESTINATION)?)
     }
 
     pub(crate) fn try_send_to(&self, buf: &[u8], to: SocketAddr) -> io::Result<usize> {
+        self.check_registration()?;
         if buf.len() > MAX_PAYLOAD {
             return Err(Errno::TOO_LONG.into());
         }
@@ -148,9 +160,9 @@ impl Datagrams {
             socket.check_refusal()
         })??;
         let payload = buf.to_vec();
-        self.host
-            .lock()
-            .send(to.ip(), Packet::Datagram { from, to, payload });
+        self.host.lock().attempt(Call::Send, None, |state, _| {
+            state.send(to.ip(), Packet::Datagram { from, to, payload });
+        });
         Ok(buf.len())
     }
 
@@ -159,7 +171,7 @@ impl Datagrams {
     }
 
     pub(crate) async fn recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        self.readable().await?;
+        self.wait_for_input().await?;
         self.try_recv_from(buf)
     }
 
@@ -167,7 +179,7 @@ impl Datagrams {
         &self,
         buf: &mut impl BufMut,
     ) -> io::Result<(usize, SocketAddr)> {
-        self.readable().await?;
+        self.wait_for_input().await?;
         self.try_recv_buf_from(buf)
     }
 
@@ -182,7 +194,7 @@ impl Datagrams {
     }
 
     pub(crate) async fn peek_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        self.readable().await?;
+        self.wait_for_input().await?;
         let buf = &mut ReadBuf::new(buf);
         let from = self.with(|socket| socket.copy_first(buf))??;
         Ok((buf.filled().len(), as_seen_by(self.bound, from)))
@@ -218,8 +230,13 @@ impl Datagrams {
     /// Waits after a burst, so that time passes in a loop that only sends.
     pub(crate) fn poll_send_ready(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
         let mut state = self.host.lock();
-        let socket = state.udp.0.get(&self.bound).ok_or_else(ended)?;
-        if socket.sent_at(state.now) < BURST {
+        if state.is_halted {
+            return Poll::Pending;
+        }
+        let now = state.now;
+        let socket = state.udp.0.get_mut(&self.bound).ok_or_else(ended)?;
+        socket.registered_at = None;
+        if socket.sent_at(now) < BURST {
             return Poll::Ready(Ok(()));
         }
         let waker = cx.waker().clone();
@@ -229,11 +246,29 @@ impl Datagrams {
 
     pub(crate) fn poll_recv_ready(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
         self.with(|socket| {
-            if socket.unread.is_empty() && !socket.is_refused {
+            if socket.unread.is_empty() {
                 return socket.readers.wait(cx);
             }
             Poll::Ready(Ok(()))
         })?
+    }
+
+    /// Waits for a datagram, or fails with a refusal. As on tokio, that alone does not make the socket readable.
+    async fn wait_for_input(&self) -> io::Result<()> {
+        poll_fn(|cx| {
+            self.with(Socket::check_refusal)??;
+            self.poll_recv_ready(cx)
+        })
+        .await
+    }
+
+    /// Fails once if the socket is so new that tokio would not know of its readiness yet.
+    fn check_registration(&self) -> io::Result<()> {
+        let now = self.host.lock().now;
+        if self.with(|socket| socket.registered_at.take())? == Some(now) {
+            return Err(Errno::WOULD_BLOCK.into());
+        }
+        Ok(())
     }
 
     fn receive(&self, buf: &mut ReadBuf<'_>) -> io::Result<SocketAddr> {

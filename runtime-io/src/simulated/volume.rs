@@ -1,117 +1,36 @@
-//! The tree of a simulated disk.
-//!
-//! As on ext4, changes of names go through a journal, in order. Syncing a file or a directory commits the journal up
-//! to the last change that concerns it. A power loss keeps some beginning of the rest.
+//! The tree of a simulated disk, and its space.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::Bound;
 use std::path::{Component, Path, PathBuf};
-use std::sync::{Arc, Mutex};
 
-use super::content::{Change, Content, Status};
+use super::content::Change;
 use super::errno::Errno;
-use super::host::{Random, lock};
-
-/// The length of the journal from which its oldest records are committed.
-const MOST_RECORDS: usize = 1_024;
+use super::host::Random;
+use super::inode::{Access, Inode, Status};
+use super::journal::{Journal, Record, Tree};
+use super::notes::difference;
 
 /// The directories of a new disk. The first is also the working directory.
 const ROOT: &str = "/";
 const TEMPORARY: &str = "/tmp";
 
-/// How a file is opened.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Access {
-    pub(crate) read: bool,
-    pub(crate) write: bool,
-    pub(crate) append: bool,
-    pub(crate) truncate: bool,
-    pub(crate) create: bool,
-    pub(crate) create_new: bool,
-}
-
-impl Access {
-    pub(super) fn writes(self) -> bool {
-        self.write || self.append
-    }
-
-    fn is_valid(self) -> bool {
-        if self.writes() {
-            !(self.append && self.truncate) || self.create_new
-        } else {
-            self.read && !(self.truncate || self.create || self.create_new)
-        }
-    }
-}
-
-/// A file or a directory, whatever its name.
-#[derive(Debug, Clone)]
-pub(super) struct Inode {
-    number: u64,
-    /// A directory has none.
-    content: Option<Arc<Mutex<Content>>>,
-}
-
-impl Inode {
-    fn is_dir(&self) -> bool {
-        self.content.is_none()
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.content.as_ref().map_or(0, |it| lock(it).bytes().len())
-    }
-
-    pub(super) fn status(&self) -> Status {
-        Status {
-            len: self.len() as u64,
-            is_dir: self.is_dir(),
-            is_file: !self.is_dir(),
-        }
-    }
-
-    /// Passes the bytes from `offset` on to `reader`.
-    pub(super) fn read<T>(
-        &self,
-        offset: usize,
-        reader: impl FnOnce(&[u8]) -> T,
-    ) -> Result<T, Errno> {
-        let content = lock(self.content.as_ref().ok_or(Errno::IS_A_DIRECTORY)?);
-        Ok(reader(content.bytes().get(offset..).unwrap_or_default()))
-    }
-}
-
-type Tree = BTreeMap<PathBuf, Inode>;
-
-/// An atomic change of names.
-#[derive(Debug)]
-struct Record {
-    number: u64,
-    names: Vec<(PathBuf, Option<Inode>)>,
-    /// The inodes that it names, and the directories that it changes.
-    concerns: Vec<u64>,
-}
-
-impl Record {
-    fn apply(&self, tree: &mut Tree) {
-        for (path, inode) in &self.names {
-            match inode {
-                Some(inode) => tree.insert(path.clone(), inode.clone()),
-                None => tree.remove(path),
-            };
-        }
-    }
-}
+/// The limits of ext4, in bytes.
+const LONGEST_NAME: usize = 255;
+const LONGEST_PATH: usize = 4_095;
+const LARGEST_FILE: u64 = (1 << 44) - 4_096;
 
 #[derive(Debug)]
 pub(crate) struct Volume {
     current: Tree,
-    durable: Tree,
-    journal: VecDeque<Record>,
+    journal: Journal,
     /// The number of the last change or inode.
     pub(super) latest: u64,
     size: u64,
+    /// The space of the files that have a name.
     used: u64,
+    /// The files that have lost their names. Each keeps its space for as long as it is open.
+    orphans: Vec<Inode>,
     /// Whether something else has taken all free space.
     pub(super) is_full: bool,
     random: Random,
@@ -119,21 +38,17 @@ pub(crate) struct Volume {
 
 impl Volume {
     pub(super) fn new(size: u64, random: Random) -> Self {
-        let directory = |number| Inode {
-            number,
-            content: None,
-        };
         let tree = Tree::from([
-            (ROOT.into(), directory(0)),
-            (TEMPORARY.into(), directory(1)),
+            (ROOT.into(), Inode::new(0, true)),
+            (TEMPORARY.into(), Inode::new(1, true)),
         ]);
         Self {
             current: tree.clone(),
-            durable: tree,
-            journal: VecDeque::new(),
+            journal: Journal::new(tree),
             latest: 1,
             size,
             used: 0,
+            orphans: Vec::new(),
             is_full: false,
             random,
         }
@@ -154,8 +69,8 @@ impl Volume {
         }
     }
 
-    pub(crate) fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        Ok(self.find(path)?.1.read(0, <[u8]>::to_vec)?)
+    pub(super) fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        Ok(self.find(path)?.1.read(0, usize::MAX)?)
     }
 
     /// Returns the paths in a directory. They are shuffled, since no file system promises an order.
@@ -180,7 +95,7 @@ impl Volume {
         if self.free() == 0 {
             return Err(Errno::NO_SPACE.into());
         }
-        self.add(path, None);
+        self.add(path, true);
         Ok(())
     }
 
@@ -221,7 +136,7 @@ impl Volume {
         self.remove_dir(&path)
     }
 
-    pub(crate) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+    pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (self.resolve(from)?, self.resolve(to)?);
         let (from, inode) = self.find(&from)?;
         let replaces_dir = self.current.get(&to).map(Inode::is_dir);
@@ -256,73 +171,91 @@ impl Volume {
             Some(inode) if access.truncate => self.resize(&inode, 0).map(|()| inode),
             Some(inode) => Ok(inode),
             // An empty file needs no block.
-            None if access.create || access.create_new => Ok(self.add(path, Some(Arc::default()))),
+            None if access.create || access.create_new => Ok(self.add(path, false)),
             None => Err(Errno::NOT_FOUND),
         }
     }
 
     /// Writes as many bytes as there is space for, and returns their number.
-    pub(super) fn write(&mut self, inode: &Inode, offset: usize, mut bytes: Vec<u8>) -> usize {
-        let mut limit = usize::try_from(self.free())
-            .unwrap_or(usize::MAX)
-            .saturating_add(inode.len());
+    pub(super) fn write(&mut self, inode: &Inode, offset: usize, bytes: &[u8]) -> usize {
+        let mut free = usize::try_from(self.free()).unwrap_or(usize::MAX);
         if self.is_full {
             // The last block of a file usually has some room.
-            limit += self.random.below(bytes.len());
+            free += self.random.below(bytes.len());
         }
-        bytes.truncate(limit.saturating_sub(offset));
-        let len = bytes.len();
+        let range = offset..offset.saturating_add(bytes.len());
+        let fitting = inode.content().map(|it| it.bytes().fitting(range, free));
+        let len = fitting.unwrap_or(0);
         if len > 0 {
+            let bytes = bytes[..len].to_vec();
             self.change(inode, Change::Write { offset, bytes });
         }
         len
     }
 
+    /// Cuts a file, or extends it with a hole, which needs no space.
     pub(super) fn resize(&mut self, inode: &Inode, len: u64) -> Result<(), Errno> {
-        if len.saturating_sub(inode.len() as u64) > self.free() {
-            return Err(Errno::NO_SPACE);
-        }
-        self.change(inode, Change::Resize(len as usize));
+        let len = usize::try_from(len).ok().filter(|_| len <= LARGEST_FILE);
+        self.change(inode, Change::Resize(len.ok_or(Errno::FILE_TOO_LARGE)?));
         Ok(())
     }
 
     /// Makes those changes of an inode durable whose number is at most `through`.
     pub(super) fn sync(&mut self, inode: &Inode, through: u64) {
-        if let Some(content) = &inode.content {
-            lock(content).sync(through);
+        if let Some(mut content) = inode.content() {
+            content.sync(through);
         }
-        let is_needed = |it: &Record| it.number <= through && it.concerns.contains(&inode.number);
-        self.commit(
-            self.journal
-                .iter()
-                .rposition(is_needed)
-                .map_or(0, |last| last + 1),
-        );
+        self.journal.sync(inode, through);
     }
 
-    pub(super) fn lose_power(&mut self) {
-        let survivors = self.random.below(self.journal.len() + 1);
-        self.commit(survivors);
-        self.journal.clear();
-        self.current.clone_from(&self.durable);
-        for content in self.current.values().flat_map(|inode| &inode.content) {
-            lock(content).lose_power(&mut self.random);
+    /// Drops from the cache what failed syncs have given up, and describes that.
+    pub(super) fn evict(&mut self) -> Vec<String> {
+        let files = self.current.iter();
+        let losses = Vec::from_iter(files.filter_map(|(path, inode)| {
+            let mut content = inode.content()?;
+            difference(path, &content.evict()?, content.bytes())
+        }));
+        self.recount();
+        losses
+    }
+
+    /// Loses or tears what has not been synced, and describes that.
+    pub(super) fn lose_power(&mut self, tears: bool) -> Vec<String> {
+        let (tree, lost) = self.journal.lose_power(&mut self.random);
+        self.current = tree;
+        let mut losses = Vec::from_iter(lost.iter().map(Record::to_string));
+        for (path, inode) in &self.current {
+            if let Some(mut content) = inode.content() {
+                let before = content.lose_power(tears, &mut self.random);
+                losses.extend(difference(path, &before, content.bytes()));
+            }
         }
-        self.used = self.current.values().map(|inode| inode.len() as u64).sum();
+        self.recount();
+        losses
+    }
+
+    /// Counts the space between two processes, when no file is open.
+    fn recount(&mut self) {
+        self.orphans.clear();
+        self.used = self.current.values().map(Inode::stored).sum();
     }
 
     fn free(&self) -> u64 {
         if self.is_full {
-            0
-        } else {
-            self.size.saturating_sub(self.used)
+            return 0;
         }
+        let open = self.orphans.iter().filter(|inode| inode.is_open());
+        let used = self.used + open.map(Inode::stored).sum::<u64>();
+        self.size.saturating_sub(used)
     }
 
     /// Returns the absolute path, whose parent is an existing directory.
     fn resolve(&self, path: &Path) -> Result<PathBuf, Errno> {
         if path.as_os_str().is_empty() {
             return Err(Errno::NOT_FOUND);
+        }
+        if path.as_os_str().len() > LONGEST_PATH {
+            return Err(Errno::NAME_TOO_LONG);
         }
         let mut resolved = PathBuf::from(ROOT);
         for component in path.components() {
@@ -335,6 +268,9 @@ impl Volume {
                 return Err(Errno::NOT_A_DIRECTORY);
             }
             match component {
+                Component::Normal(name) if name.len() > LONGEST_NAME => {
+                    return Err(Errno::NAME_TOO_LONG);
+                }
                 Component::Normal(name) => resolved.push(name),
                 Component::ParentDir => drop(resolved.pop()),
                 Component::Prefix(_) | Component::RootDir | Component::CurDir => {}
@@ -367,9 +303,8 @@ impl Volume {
         self.latest
     }
 
-    fn add(&mut self, path: PathBuf, content: Option<Arc<Mutex<Content>>>) -> Inode {
-        let number = self.next_number();
-        let inode = Inode { number, content };
+    fn add(&mut self, path: PathBuf, is_dir: bool) -> Inode {
+        let inode = Inode::new(self.next_number(), is_dir);
         self.record(vec![(path, Some(inode.clone()))]);
         inode
     }
@@ -379,24 +314,28 @@ impl Volume {
         self.record(vec![(path, None)]);
     }
 
-    /// Frees the space of a file that is about to lose its name.
+    /// Makes an orphan of a file that is about to lose its name.
     fn release(&mut self, path: &Path) {
-        if let Some(content) = self.current.get(path).and_then(|it| it.content.as_ref()) {
-            let mut content = lock(content);
+        let Some(inode) = self.current.get(path) else {
+            return;
+        };
+        self.used -= inode.stored();
+        if let Some(mut content) = inode.content() {
             content.is_removed = true;
-            self.used -= content.bytes().len() as u64;
         }
+        self.orphans.push(inode.clone());
+        self.orphans.retain(Inode::is_open);
     }
 
     fn change(&mut self, inode: &Inode, change: Change) {
         let number = self.next_number();
-        let Some(mut content) = inode.content.as_deref().map(lock) else {
+        let Some(mut content) = inode.content() else {
             return;
         };
-        let before = content.bytes().len() as u64;
+        let before = content.bytes().stored() as u64;
         content.change(number, change);
         if !content.is_removed {
-            self.used = self.used + content.bytes().len() as u64 - before;
+            self.used = self.used + content.bytes().stored() as u64 - before;
         }
     }
 
@@ -413,13 +352,6 @@ impl Volume {
             concerns,
         };
         record.apply(&mut self.current);
-        self.journal.push_back(record);
-        self.commit(self.journal.len().saturating_sub(MOST_RECORDS));
-    }
-
-    fn commit(&mut self, records: usize) {
-        for record in self.journal.drain(..records) {
-            record.apply(&mut self.durable);
-        }
+        self.journal.push(record);
     }
 }

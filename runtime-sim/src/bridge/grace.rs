@@ -33,7 +33,7 @@ impl Bridge {
         let is_handled = is_signalled || Hosted::handles_stop_requests(handle);
         if !is_handled && self.runtimes.is_some() {
             timeline::add(
-                "was killed, since it waits neither for a signal nor for `Handle::stop_requested`",
+                "was killed, since it waits neither for the signal nor for `Handle::stop_requested`",
             );
             self.kill(node, world);
             return world.process(node).exit();

@@ -13,6 +13,7 @@ use super::Bridge;
 use crate::Result;
 use crate::executor::{LocalFuture, Trouble};
 use crate::log::timeline;
+use crate::process::HostClocks;
 use crate::wakers::Wakeup;
 
 /// The address of each node's name.
@@ -31,7 +32,12 @@ pub(crate) trait Runtimes {
     fn spawn(&mut self, node: usize, task: ApplicationTask);
 
     /// Runs a process until it is idle. It is ready once `main` has ended, or anything has gone wrong.
-    fn run(&mut self, node: usize, world: &mut World) -> Poll<Result<(), Trouble>>;
+    fn run(
+        &mut self,
+        node: usize,
+        clocks: &HostClocks,
+        world: &mut World,
+    ) -> Poll<Result<(), Trouble>>;
 
     /// Lets a process run if one of its tasks has been woken from outside.
     fn notice_wake_ups(&self, node: usize);
@@ -77,13 +83,22 @@ impl Bridge {
         timeline::enter(Some(node), world);
         instance.sync(&mut world.process(node));
         instance.note_stop_request(false);
-        let polled = runtimes.run(node, world);
+        let polled = runtimes.run(node, &instance.clocks, world);
         instance.note_stop_request(true);
         if let Some(disk) = &mut instance.disk {
             disk.sync(&mut world.process(node));
         }
         if let Poll::Ready(result) = polled {
             self.end_process(node, result, world);
+        }
+    }
+
+    /// Fires the expired timers of a running node's process, before that learns anything from its node.
+    pub(super) fn catch_up(&mut self, node: usize, world: &mut World) {
+        let runtimes = self.runtimes.as_ref();
+        let is_behind = runtimes.is_some_and(|it| it.is_behind(node, world));
+        if is_behind && world.state(node) == State::Running {
+            self.run_runtime(node, world);
         }
     }
 
@@ -97,6 +112,8 @@ impl Bridge {
                 .is_some_and(|it| it.is_behind(node, world))
             {
                 self.run_runtime(node, world);
+                // A fault at a call may have ended any process.
+                self.take_notices(world);
             }
             timeline::enter(Some(node), world);
             if let Some(runtimes) = &mut self.runtimes {

@@ -6,6 +6,7 @@ use std::task::{Context, Wake as _, Waker};
 
 use serf_runtime::hosted::{Hosted, Owner as _};
 use serf_runtime::testing::record_step;
+use serf_sim::hosting::{Call, Effect, Point};
 use serf_sim::{Action, Instant, Outcome, State, World};
 
 use super::{Bridge, ExternalIo};
@@ -57,7 +58,7 @@ impl Bridge {
 
     pub(super) fn turn(&mut self, node: usize, world: &mut World) {
         while self.exchange(node, world) {
-            world.process(node).drain();
+            self.drain(node, world);
             self.take_notices(world);
         }
         let Some(instance) = self.instances.get_mut(&node) else {
@@ -94,6 +95,18 @@ impl Bridge {
             if let Some(at) = deadline {
                 self.timers.push(Reverse((at, node)));
             }
+        }
+    }
+
+    /// Performs a node's actions. If the application has made it send, a fault can strike before or after that.
+    fn drain(&mut self, node: usize, world: &mut World) {
+        let instance = self.instances.get_mut(&node);
+        if !instance.is_some_and(|it| std::mem::take(&mut it.history.is_sending)) {
+            return world.process(node).drain();
+        }
+        if !is_ended_at(Point::Before(Call::Send), node, world) {
+            world.process(node).drain();
+            is_ended_at(Point::After(Call::Send), node, world);
         }
     }
 
@@ -147,6 +160,15 @@ impl Bridge {
         }
         has_worked
     }
+}
+
+/// Applies the fault that strikes at this point, if one does. Returns `true` if that has ended the process.
+fn is_ended_at(point: Point, node: usize, world: &mut World) -> bool {
+    let effect = world.process(node).meet(point);
+    if let Some(effect) = effect {
+        timeline::add(format_args!("{effect} {point}"));
+    }
+    effect.is_some_and(Effect::is_fatal)
 }
 
 /// Records the effect of a turn for the comparison of two runs: the node's next timer, and all that it has sent.

@@ -11,6 +11,7 @@ use serf_runtime::testing::panics;
 use serf_sim::{Instant, World};
 
 use super::chain::Traffic;
+use super::files::FileCalls;
 use crate::watchdog;
 
 /// The environment variable that selects nodes, by names that are separated by commas.
@@ -72,6 +73,7 @@ pub(crate) struct Timeline {
     pub(crate) selected: Vec<String>,
     pub(crate) lines: VecDeque<Rc<Line>>,
     pub(crate) traffic: Traffic,
+    pub(crate) files: FileCalls,
     /// The number of lines, including those that were dropped.
     pub(crate) total: u64,
 }
@@ -138,6 +140,21 @@ pub(crate) fn add_traffic(text: impl fmt::Display, to: Option<&Name>, is_hindere
             is_hindered,
         });
     });
+}
+
+/// Adds a line about a file call of the running node, or a fault at a call.
+#[cfg(feature = "tokio")]
+pub(crate) fn add_file_call(text: impl fmt::Display, weight: super::files::Weight) {
+    if let Some(line) = push(text) {
+        TIMELINE.with_borrow_mut(|timeline| timeline.files.add(line, weight));
+    }
+}
+
+/// Adds a line about the end of the running node's process, which also shows among its file calls.
+pub(crate) fn add_end(text: impl fmt::Display) {
+    if let Some(line) = push(text) {
+        TIMELINE.with_borrow_mut(|timeline| timeline.files.add_end(line));
+    }
 }
 
 fn push(text: impl fmt::Display) -> Option<Rc<Line>> {

@@ -1,7 +1,7 @@
 //! The processes of all nodes, and when each runs.
 //!
 //! tokio does not reveal its next timer, so an idle runtime runs at ticks. The longer it has been idle, the longer any of
-//! its timers must be, and so the further apart the ticks can be. Its clock always shows the host's time.
+//! its timers must be, and so the further apart the ticks can be. At a tick it catches up with the host's time, timer by timer.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serf_io::simulated::{Ending, Host, Scope, Setup};
 use serf_runtime::hosted::ApplicationTask;
-use serf_sim::hosting::Packet;
+use serf_sim::hosting::{Packet, Traps};
 use serf_sim::{Instant, World};
 
 use super::scheduler::{Scheduler, Stop};
@@ -19,17 +19,24 @@ use super::{Settings, traffic};
 use crate::Result;
 use crate::bridge::{Names, Runtimes};
 use crate::executor::{LocalFuture, Trouble};
+use crate::log::timeline;
+use crate::process::HostClocks;
 use crate::wakers::Wakeup;
 
 /// The resolution of tokio's timers.
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 /// The time to the next tick is at most this part of the time for which a runtime has been idle.
-const IDLE_PARTS: u32 = 4;
+const IDLE_PARTS: u32 = 2;
 
-/// With these defaults, all idle nodes together take 1,000 ticks a second, until the slack reaches Linux's own limit.
-const SLACK_PER_NODE: Duration = MILLISECOND;
-const MOST_SLACK: Duration = Duration::from_millis(100);
+/// The size of cluster above which the default slack doubles once more.
+const LARGE_CLUSTER: usize = 256;
+
+/// Returns a slack with which all idle nodes together take about 1,000 ticks a second, unless it would be too long.
+fn default_slack(nodes: usize) -> Duration {
+    let most = if nodes > LARGE_CLUSTER { 128 } else { 64 };
+    MILLISECOND * nodes.next_power_of_two().min(most) as u32
+}
 
 fn whole_millis(time: Instant) -> Instant {
     Instant::from_millis(time.as_nanos() / 1_000_000)
@@ -39,11 +46,25 @@ fn whole_millis(time: Instant) -> Instant {
 struct Process {
     scheduler: Scheduler,
     wakeup: Arc<Wakeup>,
-    /// What tokio's clock stands for. It began at a whole millisecond, so its timers expire at such.
+    /// When tokio's clock began. That is a whole millisecond, so its timers expire at such.
+    origin: Instant,
+    /// What that clock stands for.
     clock: Instant,
     worked_at: Instant,
-    /// The simulated time of its next run.
+    next_run: Instant,
+    /// The simulated time of that run.
     deadline: Instant,
+}
+
+impl Process {
+    /// Returns the next multiple of a power of two on tokio's clock. That clock stops at the borders of the slots of its
+    /// timer wheel, and each stop between two ticks would cost as much as a tick.
+    fn next_tick(&self, now: Instant, slack: Duration) -> Instant {
+        let most = (now.since(self.worked_at) / IDLE_PARTS).clamp(MILLISECOND, slack);
+        let gap: u64 = 1 << most.as_millis().ilog2();
+        let age = now.since(self.origin).as_millis() as u64;
+        self.origin + Duration::from_millis((age + 1).next_multiple_of(gap))
+    }
 }
 
 struct Machine {
@@ -91,6 +112,7 @@ impl Machines {
             number: self.hosts,
             seed: self.seed(world),
             disk_size: self.settings.disk_size,
+            keeps_notes: timeline::is_kept(),
         })
     }
 
@@ -99,6 +121,7 @@ impl Machines {
         let successor = self.new_host(node, world);
         let host = std::mem::replace(&mut self.all[node].host, successor);
         host.end(ending);
+        traffic::record_notes(&host);
         traffic::transmit(&host, node, world);
         self.all[node].host.inherit_disk(&host);
         host
@@ -111,11 +134,10 @@ impl Machines {
 
 impl Runtimes for Machines {
     fn prepare(&mut self, names: &Names, world: &mut World) {
-        let by_size = (SLACK_PER_NODE * world.len() as u32).min(MOST_SLACK);
         self.slack = self
             .settings
             .timer_slack
-            .unwrap_or(by_size)
+            .unwrap_or_else(|| default_slack(world.len()))
             .max(MILLISECOND);
         self.names = Arc::clone(names);
         for node in 0..world.len() {
@@ -133,20 +155,25 @@ impl Runtimes for Machines {
     fn start(&mut self, node: usize, main: LocalFuture, wakeup: Arc<Wakeup>, world: &mut World) {
         let host = self.new_host(node, world);
         let scheduler = Scheduler::new(main, Arc::clone(&wakeup), self.seed(world));
-        let (machine, system) = (&mut self.all[node], world.process(node));
+        let (machine, mut system) = (&mut self.all[node], world.process(node));
         if machine.lost_disks == system.lost_disks() {
             host.inherit_disk(&machine.host);
         }
         if machine.power_losses != system.power_losses() {
-            host.lose_unsynced();
+            host.lose_unsynced(system.take_tear());
+        } else {
+            host.evict_failed_writes();
         }
+        traffic::record_notes(&host);
         *machine = Machine {
             host,
             process: Some(Process {
                 scheduler,
                 wakeup,
+                origin: whole_millis(system.now()),
                 clock: whole_millis(system.now()),
                 worked_at: system.now(),
+                next_run: system.now(),
                 deadline: Instant::FAR_FUTURE,
             }),
             power_losses: system.power_losses(),
@@ -164,7 +191,12 @@ impl Runtimes for Machines {
         }
     }
 
-    fn run(&mut self, node: usize, world: &mut World) -> Poll<Result<(), Trouble>> {
+    fn run(
+        &mut self,
+        node: usize,
+        clocks: &HostClocks,
+        world: &mut World,
+    ) -> Poll<Result<(), Trouble>> {
         let Machine {
             host,
             process: Some(process),
@@ -173,26 +205,41 @@ impl Runtimes for Machines {
         else {
             return Poll::Pending;
         };
-        let system = world.process(node);
+        let mut system = world.process(node);
         let now = system.now();
-        host.advance(now, system.is_disk_full());
+        host.swap_traps(system.lend_traps());
+        host.set_time(now, system.is_disk_full());
         // A real clock is past a timer's deadline when that fires. Otherwise a loop of `sleep(0)` would never wait.
         let clock = now.max(whole_millis(now) + Duration::from_nanos(1));
         let passed = clock.since(std::mem::replace(&mut process.clock, clock));
         let scope = Scope::enter(Some(host.clone()));
-        let stop = process.scheduler.run(passed);
+        // After a pause, all timers that have expired fire together, as they do on a real host.
+        let is_on_time = whole_millis(now) <= process.next_run;
+        let finish_calls = || {
+            host.run_due_jobs();
+            traffic::record_notes(host);
+            !host.is_halted()
+        };
+        let clocks = is_on_time.then_some(clocks);
+        let stop = process.scheduler.run(passed, clocks, finish_calls);
         drop(scope);
         process.wakeup.rearm();
         traffic::transmit(host, node, world);
+        traffic::record_notes(host);
+        let traps = host.swap_traps(Traps::default());
+        world.process(node).return_traps(traps);
         match stop {
+            // It has not got as far as its exit.
+            Stop::Ended(Ok(()) | Err(Trouble::Error(_))) if host.is_halted() => {
+                return Poll::Pending;
+            }
             Stop::Ended(result) => return Poll::Ready(result),
             Stop::Idle { has_worked: true } => process.worked_at = now,
             Stop::Idle { has_worked: false } => {}
         }
-        let gap = (now.since(process.worked_at) / IDLE_PARTS).clamp(MILLISECOND, self.slack);
-        let tick = whole_millis(now + gap);
-        let next = host.deadline().map_or(tick, |job| job.min(tick));
-        let deadline = world.process(node).world_time(next);
+        let tick = process.next_tick(now, self.slack);
+        process.next_run = host.deadline().map_or(tick, |job| job.min(tick));
+        let deadline = world.process(node).world_time(process.next_run);
         if std::mem::replace(&mut process.deadline, deadline) != deadline {
             self.deadlines.push(Reverse((deadline, node)));
         }
@@ -209,7 +256,7 @@ impl Runtimes for Machines {
     }
 
     fn signal_stop(&self, node: usize) -> bool {
-        self.all[node].host.signal_stop()
+        self.all[node].host.signal_stop(self.settings.stop_signal)
     }
 
     fn resume(&self, node: usize) {

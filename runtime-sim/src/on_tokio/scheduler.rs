@@ -1,9 +1,10 @@
 //! A tokio runtime whose clock and tasks move only when it is told.
 //!
-//! A paused runtime advances its clock whenever it parks, so this one never parks. It runs one task at a time, and
+//! A paused runtime advances its clock whenever it parks, so this one parks only to find its next timer. It runs one task at a time, and
 //! between two the future in `block_on` looks whether any are left.
 
 use std::future::poll_fn;
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -14,10 +15,13 @@ use futures_lite::future::yield_now;
 use serf_runtime::hosted::SimulatedStore;
 use serf_runtime::testing::panics::{self, Watch};
 use tokio::runtime::{Builder, Runtime, RuntimeMetrics};
+use tokio::time::Instant;
 
+use super::timers::{Timers, Waiter};
 use crate::Result;
 use crate::executor::{LocalFuture, Trouble};
 use crate::log::timeline;
+use crate::process::HostClocks;
 use crate::wakers::Wakeup;
 
 /// The tasks that can run in one instant.
@@ -33,12 +37,13 @@ const ONE_THREAD: &str = "; a simulated node has one thread, which also runs the
     and must not block: use `tokio::spawn` and `.await`";
 
 /// Words in the panics of tokio, and what to add to them.
-const ADVICE: [(&str, &str); 5] = [
+const ADVICE: [(&str, &str); 6] = [
     ("IO is disabled", REAL_IO),
     ("signal driver", REAL_IO),
     ("Cannot block the current thread", ONE_THREAD),
     ("Cannot start a runtime", ONE_THREAD),
     ("can call blocking only", ONE_THREAD),
+    ("cannot call `block_in_place`", ONE_THREAD),
 ];
 
 /// The waker of `main`.
@@ -97,13 +102,51 @@ pub(super) enum Stop {
     Ended(Result<(), Trouble>),
 }
 
-pub(super) struct Scheduler {
-    runtime: Runtime,
+/// The tasks of a runtime.
+struct Tasks {
     metrics: RuntimeMetrics,
     /// It is not one of tokio's tasks, since it need not be `Send`.
     main: LocalFuture,
     main_waker: Arc<MainWaker>,
     marker: Arc<Marker>,
+    /// Whether any has run since this was reset.
+    has_worked: bool,
+}
+
+impl Tasks {
+    /// Runs them until all wait, or the process ends with a result.
+    async fn run(&mut self) -> ControlFlow<Result<(), Trouble>> {
+        let is_main_woken = &self.main_waker.is_woken;
+        if !is_main_woken.load(Relaxed) && is_surely_idle(&self.metrics) {
+            return ControlFlow::Continue(());
+        }
+        for _ in 0..MOST_STEPS {
+            SimulatedStore::note_step();
+            if is_main_woken.swap(false, Relaxed) {
+                self.has_worked = true;
+                let waker = Waker::from(Arc::clone(&self.main_waker));
+                let polled = self.main.as_mut().poll(&mut Context::from_waker(&waker));
+                if let Poll::Ready(result) = polled {
+                    let result = result.map_err(|error| Trouble::Error(error.to_string()));
+                    return ControlFlow::Break(result);
+                }
+            }
+            let is_last = self.marker.enqueue();
+            yield_now().await;
+            let is_idle = self.marker.has_run.load(Relaxed) && !is_main_woken.load(Relaxed);
+            if is_last && is_idle {
+                return ControlFlow::Continue(());
+            }
+            self.has_worked = true;
+        }
+        ControlFlow::Break(Err(Trouble::Busy))
+    }
+}
+
+pub(super) struct Scheduler {
+    runtime: Runtime,
+    tasks: Tasks,
+    timers: Timers,
     has_started_thread: Arc<AtomicBool>,
     /// tokio hands the panic of a task to its `JoinHandle`, which is usually dropped.
     panics: Watch,
@@ -126,20 +169,25 @@ impl Scheduler {
         builder.on_thread_start(|| resume_unwind(Box::new(())));
         #[cfg(tokio_unstable)]
         builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
+        let waiter = Waiter::install(&mut builder);
         let runtime = builder
             .build()
             .expect("a runtime without I/O needs no resource");
         let marker = Arc::<Marker>::default();
         runtime.spawn(Arc::clone(&marker).run());
         Self {
-            metrics: runtime.metrics(),
+            tasks: Tasks {
+                metrics: runtime.metrics(),
+                main,
+                main_waker: Arc::new(MainWaker {
+                    is_woken: AtomicBool::new(true),
+                    runtime: wakeup,
+                }),
+                marker,
+                has_worked: false,
+            },
+            timers: Timers::new(waiter, &runtime),
             runtime,
-            main,
-            main_waker: Arc::new(MainWaker {
-                is_woken: AtomicBool::new(true),
-                runtime: wakeup,
-            }),
-            marker,
             has_started_thread,
             panics: Watch::start(),
         }
@@ -151,49 +199,65 @@ impl Scheduler {
 
     /// Returns `true` if a task has been spawned or woken from outside of the runtime.
     pub(super) fn has_ready_tasks(&self) -> bool {
-        self.metrics.global_queue_depth() > 0
+        self.tasks.metrics.global_queue_depth() > 0
     }
 
-    /// Advances the clock, and runs the tasks until all of them wait.
-    pub(super) fn run(&mut self, time: Duration) -> Stop {
-        let mut has_worked = self.has_ready_tasks();
+    /// Advances the clock by `time`, calls `arrive`, and runs the tasks until all of them wait, unless that returns `false`.
+    ///
+    /// With the process's `clocks`, the timers that have expired meanwhile fire first, each at its own time on those.
+    pub(super) fn run(
+        &mut self,
+        time: Duration,
+        clocks: Option<&HostClocks>,
+        arrive: impl FnOnce() -> bool,
+    ) -> Stop {
+        let was_woken = self.has_ready_tasks() || self.tasks.main_waker.is_woken.load(Relaxed);
+        // What has woken a task has happened only now, so that task must not run at an earlier time.
+        let clocks = clocks.filter(|_| !was_woken);
         let Self {
             runtime,
-            metrics,
-            main,
-            main_waker,
-            marker,
+            tasks,
+            timers,
+            has_started_thread,
             ..
         } = self;
+        tasks.has_worked = was_woken;
         let steps = async {
-            // This also fires the timers.
-            tokio::time::advance(time).await;
-            if !has_worked && !main_waker.is_woken.load(Relaxed) && is_surely_idle(metrics) {
-                return Stop::Idle { has_worked };
-            }
-            for _ in 0..MOST_STEPS {
-                SimulatedStore::note_step();
-                if main_waker.is_woken.swap(false, Relaxed) {
-                    has_worked = true;
-                    let waker = Waker::from(Arc::clone(main_waker));
-                    if let Poll::Ready(result) =
-                        main.as_mut().poll(&mut Context::from_waker(&waker))
-                    {
-                        return Stop::Ended(
-                            result.map_err(|error| Trouble::Error(error.to_string())),
-                        );
-                    }
+            let mut now = Instant::now();
+            let present = now + time;
+            // A runtime with a thread in its pool does not move its clock.
+            while let Some(clocks) = clocks
+                && timers.deadlines(now, present) > 1
+                && !has_started_thread.load(Relaxed)
+            {
+                now = timers.step(now, present).await.min(present);
+                if timers.deadlines(now, present) > 0 {
+                    clocks.set_lag(present - now);
+                    tasks.run().await?;
+                    clocks.set_lag(Duration::ZERO);
+                    // A task can advance the clock itself.
+                    now = Instant::now().min(present);
                 }
-                let is_last = marker.enqueue();
-                yield_now().await;
-                if is_last && marker.has_run.load(Relaxed) && !main_waker.is_woken.load(Relaxed) {
-                    return Stop::Idle { has_worked };
-                }
-                has_worked = true;
             }
-            Stop::Ended(Err(Trouble::Busy))
+            let rest = present - now;
+            if !rest.is_zero() || time.is_zero() {
+                // This also fires the timers.
+                tokio::time::advance(rest).await;
+            }
+            if arrive() {
+                tasks.run().await?;
+            }
+            ControlFlow::Continue(())
         };
-        let stop = catch_unwind(AssertUnwindSafe(|| runtime.block_on(steps)));
+        let flow = catch_unwind(AssertUnwindSafe(|| runtime.block_on(steps)));
+        if let Some(clocks) = clocks {
+            clocks.set_lag(Duration::ZERO);
+        }
+        let has_worked = self.tasks.has_worked;
+        let stop = flow.map(|flow| match flow {
+            ControlFlow::Continue(()) => Stop::Idle { has_worked },
+            ControlFlow::Break(result) => Stop::Ended(result),
+        });
         if self.has_started_thread.load(Relaxed) {
             return Stop::Ended(Err(Trouble::Foreign(BLOCKING)));
         }
@@ -204,7 +268,7 @@ impl Scheduler {
     pub(super) fn exit(self) -> Result<(), Trouble> {
         let Self {
             runtime,
-            main,
+            tasks: Tasks { main, .. },
             panics,
             ..
         } = self;
@@ -220,7 +284,7 @@ impl Scheduler {
     /// Drops them as a crash does.
     pub(super) fn kill(self) {
         let context = self.runtime.enter();
-        timeline::discard(self.main);
+        timeline::discard(self.tasks.main);
         drop(context);
         timeline::discard(Abandoned(Some(self.runtime)));
     }

@@ -1,12 +1,25 @@
-//! Passes the packets of a host to the world, and records them.
+//! Passes the packets of a host to the world, and records them and its file calls.
 
-use serf_io::simulated::Host;
+use serf_io::simulated::{Host, Note, Topic};
 use serf_runtime::testing::record_step;
 use serf_sim::hosting::{Packet, Signal};
 use serf_sim::{Instant, World};
 
+use crate::log::files::Weight;
 use crate::log::messages::Quoted;
 use crate::log::timeline;
+
+/// Adds the notes of a host to the lines of the running node.
+pub(super) fn record_notes(host: &Host) {
+    for Note { topic, text } in host.take_notes() {
+        match topic {
+            Topic::Call => timeline::add_file_call(text, Weight::Routine),
+            Topic::Strike => timeline::add_file_call(text, Weight::Fault),
+            Topic::Damage => timeline::add_file_call(text, Weight::Damage),
+            Topic::Network => timeline::add(text),
+        }
+    }
+}
 
 pub(super) fn transmit(host: &Host, node: usize, world: &mut World) {
     for packet in host.take_outgoing() {
@@ -18,6 +31,9 @@ pub(super) fn transmit(host: &Host, node: usize, world: &mut World) {
                 ..
             }
         );
+        if let Packet::Dial { connection, to, .. } = packet {
+            host.route_dial(connection, world.process(node).misses_neighbour(to));
+        }
         let sent = world.process(node).transmit(packet);
         let Some((action, content)) = described else {
             continue;

@@ -4,7 +4,7 @@
 //! - `alarm`, `clock`, `disk`, `usage`: its timer, clock, snapshot and traffic counters
 //! - `backlog`, `holds`: the inputs that wait for its processor; how long faults have kept them waiting
 //! - `sockets`, `forge`: its datagrams and streams; forged datagrams in its name
-//! - `tenant`: the application beside its node
+//! - `tenant`, `traps`: the application beside its node; the faults that wait for its calls
 //! - `directory`: which host has which address and name
 //! - `clusters`: which nodes have joined each other
 //! - `seeds`, `rejoin`: its configured seeds; the joins that an operator makes without them
@@ -23,6 +23,7 @@ mod rejoin;
 mod seeds;
 mod sockets;
 mod tenant;
+pub(crate) mod traps;
 mod usage;
 
 use std::ops::{Deref, DerefMut};

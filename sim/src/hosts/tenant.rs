@@ -3,6 +3,7 @@
 use serf_core::Instant;
 
 use super::Usage;
+use super::traps::Traps;
 
 /// The application's side of a host. The application itself keeps its sockets and the contents of its files.
 #[derive(Debug, Clone, Default)]
@@ -15,6 +16,12 @@ pub(crate) struct Tenant {
     /// How often the host has come back with an empty disk.
     pub(crate) lost_disks: u64,
     pub(crate) power_losses: u64,
+    pub(crate) traps: Traps,
+    /// How often one of those has struck.
+    pub(crate) struck_calls: u64,
+    /// Whether the last power loss has torn a write, until the application has applied that.
+    #[cfg(feature = "internal")]
+    pub(crate) is_torn: bool,
     /// The traffic of the application's own sockets.
     pub(crate) usage: Usage,
 }

@@ -73,10 +73,14 @@ impl Network {
         times
     }
 
+    pub(crate) fn share_region(&self, (one, other): (usize, usize)) -> bool {
+        let regions = self.regions.as_ref();
+        regions.is_none_or(|it| it.of(one) == it.of(other))
+    }
+
     /// Returns `true` if a datagram to a host without power never leaves the sender, which waits for ARP.
     pub(crate) fn awaits_neighbour(&mut self, path: (usize, usize), len: usize, now: u64) -> bool {
-        let regions = self.regions.as_ref();
-        let is_near = self.has_subnets && regions.is_none_or(|it| it.of(path.0) == it.of(path.1));
+        let is_near = self.has_subnets && self.share_region(path);
         let Some(interfaces) = self.interfaces.as_mut().filter(|_| is_near) else {
             return false;
         };

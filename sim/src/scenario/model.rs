@@ -5,7 +5,7 @@
 pub use super::cause::{Branch, Inevitability, Rate};
 pub use super::draw::services::{FaultKind, MOST_STOPPED};
 pub use super::format::fault::recurrence::Recurrence;
-pub use super::format::fault::{Fault, Firewall, Starve, WallClock};
+pub use super::format::fault::{AtCall, Fault, Firewall, Starve, WallClock};
 pub use super::format::model::Model;
 pub use super::format::parse::wording::Wording;
 pub use super::format::tables::admission::Rule;

@@ -84,7 +84,7 @@ impl World {
         }
     }
 
-    fn carry_out(&mut self, planned: Planned) {
+    pub(super) fn carry_out(&mut self, planned: Planned) {
         match planned {
             Planned::Once(op) => self.apply(op),
             Planned::Begin { id, op } => {

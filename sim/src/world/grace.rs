@@ -149,6 +149,7 @@ impl Process<'_> {
                 || host.queue_full_until > Some(since)
         };
         network.disturbed.max(network.busy_until()) > since
+            || world.last_failed_call() > since
             || !network.is_usable(&world.params)
             || (0..world.len()).any(is_troubled)
     }

@@ -17,6 +17,8 @@ use super::own_sockets::OwnSockets;
 pub use super::own_sockets::{End, Packet, Sent, Signal};
 use super::{Operation, What, World};
 use crate::hosts::State;
+#[cfg(feature = "internal")]
+pub use crate::hosts::traps::{Call, Effect, Point, Traps};
 
 /// The code that runs on a world's nodes. These are plain functions, so that a world stays `Send`.
 #[derive(Debug, Clone, Copy)]
@@ -54,6 +56,8 @@ pub(super) struct Hosting {
     pub(super) deadline: Instant,
     #[cfg(feature = "internal")]
     pub(super) sockets: OwnSockets,
+    #[cfg(feature = "internal")]
+    pub(super) last_failed_call: Instant,
 }
 
 impl Hosting {
@@ -64,6 +68,8 @@ impl Hosting {
             deadline: Instant::FAR_FUTURE,
             #[cfg(feature = "internal")]
             sockets: OwnSockets::default(),
+            #[cfg(feature = "internal")]
+            last_failed_call: Instant::ZERO,
         }
     }
 }

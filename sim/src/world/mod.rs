@@ -10,7 +10,7 @@
 //! - `excuses`: the one function that releases a node from an obligation, and counts that
 //! - `observers`, `failure`: the checks and event log of one world, and the error type
 //! - `hosting`, `grace`: the interface for applications on the nodes; their time to stop
-//! - `own_sockets`: the traffic of the applications' own sockets
+//! - `own_sockets`, `traps`: the traffic of the applications' own sockets; the faults at their calls
 
 mod check;
 mod commands;
@@ -30,6 +30,8 @@ mod own_sockets;
 mod paused;
 mod running;
 mod setup;
+#[cfg(feature = "internal")]
+mod traps;
 mod truth;
 mod views;
 

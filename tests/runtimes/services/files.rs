@@ -115,3 +115,37 @@ fn files_take_time_and_fill_the_disk() {
         .unwrap_err();
     assert!(failure.found.contains("it has got here"), "{failure}");
 }
+
+#[test]
+fn only_written_bytes_take_space_and_an_open_file_keeps_its_own() {
+    let filling = service(async |_| {
+        let mut sparse = File::create("sparse").await?;
+        sparse.set_len(1 << 40).await?;
+        sparse.sync_all().await?;
+        fs::write("segment", [1; 1_000]).await?;
+        let mut write = async || {
+            sparse.write_all(b"record").await?;
+            sparse.flush().await
+        };
+        assert_eq!(write().await.unwrap_err().kind(), ErrorKind::StorageFull);
+        let segment = File::open("segment").await?;
+        fs::remove_file("segment").await?;
+        assert_eq!(write().await.unwrap_err().kind(), ErrorKind::StorageFull);
+        drop(segment);
+        write().await?;
+        Err("it has got here".into())
+    });
+    let failure = filling.disk_size(1_000).run(&scenario(1, ""), 0);
+    let failure = failure.unwrap_err();
+    assert!(failure.found.contains("it has got here"), "{failure}");
+}
+
+#[test]
+fn metadata_waits_for_a_write() {
+    let lengths = results(&scenario(1, ""), 0, async |_| {
+        let mut file = File::create("data").await?;
+        file.write_all(&[0; 1 << 20]).await?;
+        Ok(file.metadata().await?.len())
+    });
+    assert_eq!(lengths, [1 << 20]);
+}

@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test may fail by panicking")]
 
+mod damage;
 mod escapes;
 mod exits;
 mod files;
@@ -12,7 +13,9 @@ mod programs;
 mod signals;
 mod sockets;
 mod standard_library;
+mod strikes;
 mod tasks;
+mod timers;
 
 use std::cell::RefCell;
 use std::rc::Rc;

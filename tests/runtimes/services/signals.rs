@@ -25,12 +25,18 @@ fn a_request_to_stop_is_one_sigterm() {
 }
 
 #[test]
-fn a_service_that_handles_only_sigint_gets_that() {
-    let stopped_at = results(&scenario(1, LEAVE), 0, async |node| {
-        tokio::spawn(ctrl_c()).await??;
-        Ok(seconds(node))
-    });
-    assert_eq!(stopped_at, [2]);
+fn a_service_that_handles_only_sigint_is_killed_unless_the_test_selects_that() {
+    let interruptible = || {
+        service(async |node| {
+            tokio::spawn(ctrl_c()).await??;
+            panic!("interrupted after {} s", seconds(node));
+        })
+    };
+    interruptible().run(&scenario(1, LEAVE), 0).unwrap();
+    let failure = interruptible()
+        .stop_with_sigint()
+        .run(&scenario(1, LEAVE), 0);
+    assert_mentions(&failure.unwrap_err().found, &["interrupted after 2 s"]);
 }
 
 #[test]
@@ -45,7 +51,7 @@ fn a_service_that_handles_only_other_signals_is_killed() {
 #[test]
 fn a_service_that_hangs_after_the_signal_fails_the_run() {
     let stuck = service(async |_| {
-        ctrl_c().await?;
+        signal(SignalKind::terminate())?.recv().await;
         pending().await
     });
     let failure = stuck.grace_period(SECOND).run(&scenario(1, LEAVE), 0);

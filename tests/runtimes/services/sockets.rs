@@ -93,6 +93,40 @@ fn a_dial_is_refused_waits_or_times_out_as_its_target_does() {
 }
 
 #[test]
+fn a_dial_to_a_dead_host_of_the_subnet_is_unreachable() {
+    let main = async |node: &Handle| {
+        beside_servers(node, async {
+            sleep(SECOND).await;
+            Ok((kind(TcpStream::connect("node-1:7").await), seconds(node)))
+        })
+        .await
+    };
+    let dial = |fault| results(&scenario(2, fault), 1, main);
+    assert_eq!(
+        dial("{ at = '1ms', power_off.nodes = 1 }"),
+        [(Err(ErrorKind::HostUnreachable), 4)]
+    );
+    assert_eq!(
+        dial("{ at = '1ms', for = '3s', power_off.nodes = 1 }"),
+        [(Ok(()), 4)]
+    );
+}
+
+#[test]
+fn a_long_transfer_is_not_limited_by_the_first_window() {
+    let distant = scenario(2, "{ at = '1ms', network.latency = '50ms' }");
+    let took = observed(&distant, async |_| {
+        let (mut read, mut write) = TcpStream::connect("node-1:7").await?.into_split();
+        let began = Instant::now();
+        tokio::spawn(async move { write.write_all(&vec![0; 16 << 20]).await });
+        tokio::io::copy(&mut read, &mut tokio::io::sink()).await?;
+        Ok(began.elapsed())
+    });
+    // At 256 KiB for each round trip, it would take 6.4 s.
+    assert!(took < 3 * SECOND, "{took:?}");
+}
+
+#[test]
 fn a_write_to_a_host_that_is_gone_times_out_after_a_quarter_of_an_hour() {
     let gone = lasting("17m", 2, "{ at = '1s', power_off.nodes = 1 }");
     let ended = observed(&gone, async |node| {

@@ -1,5 +1,7 @@
 //! Draws random scenarios from a seed, for swarm testing.
 
+#[cfg(feature = "internal")]
+mod calls;
 mod faults;
 mod large;
 mod load;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{Draw, fault_at};
+use crate::hosts::traps::Call;
 use crate::scenario::format::fault::{
     Affected, Back, Crash, Drift, Fault, Join, Links, Partition, Restart, Traffic, WallClock,
 };
@@ -22,7 +23,7 @@ const SHORTEST: u64 = 500;
 const LONGEST: u64 = 40_000;
 
 /// The most nodes that one fault stops, starts or pauses.
-const MOST_NODES: usize = 50;
+pub(super) const MOST_NODES: usize = 50;
 
 /// The purpose of this profile's random numbers.
 const PURPOSE: u64 = 100;
@@ -41,9 +42,9 @@ pub enum FaultKind {
     SlowLink,
     /// Processes are suspended.
     Pause,
-    /// Processes are killed, and restart with their disks.
+    /// Processes are killed, also just before or after a write, a sync, a rename or a send, and restart with their disks.
     Crash,
-    /// Hosts lose power, and restart with their disks.
+    /// Hosts lose power, also at such a call or in the middle of a write, and restart with their disks.
     PowerLoss,
     /// Processes are killed, and restart with empty disks.
     LostDisk,
@@ -59,7 +60,7 @@ pub enum FaultKind {
     ColdStart,
     /// Some of the last nodes start and join later.
     NewMembers,
-    /// Disks are full, so that writes to them fail.
+    /// Disks are full, also from such a call on, so that writes to them fail.
     FullDisk,
     /// Processes are killed, and restart with their disks at new addresses.
     NewAddress,
@@ -68,6 +69,16 @@ pub enum FaultKind {
     ClusterRestart,
     /// All hosts lose power at once, and restart with their disks. Only in clusters of up to 1,000 nodes.
     ClusterPowerLoss,
+    /// Lookups of names fail for a service's own sockets.
+    FailedLookup,
+    /// A service's listeners fail to accept a connection.
+    FailedAccept,
+    /// Syncs of a service's own files fail. What they should have made durable is lost, even if a later one succeeds.
+    FailedSync,
+    /// The links of some nodes deliver up to a third of their datagrams twice.
+    Duplicate,
+    /// The connections of some nodes are reset in the middle of a write, while both processes run.
+    Reset,
 }
 
 /// The largest cluster that one fault stops as a whole. Its return takes quadratic time.
@@ -97,6 +108,11 @@ impl FaultKind {
         Self::NewAddress,
         Self::ClusterRestart,
         Self::ClusterPowerLoss,
+        Self::FailedLookup,
+        Self::FailedAccept,
+        Self::FailedSync,
+        Self::Duplicate,
+        Self::Reset,
     ];
 }
 
@@ -153,6 +169,16 @@ impl Model {
                 break;
             }
         }
+        // Late nodes hold copies of records too, so the faults at calls wait for them if that leaves enough time.
+        let join = model.faults.iter().find(|fault| fault.join.is_some());
+        let joined_at = join.map(|fault| fault.at.0.as_millis() as u64 + 1);
+        let from = joined_at.filter(|at| *at < millis / 2);
+        if from.is_some() {
+            draw.nodes = nodes;
+        }
+        draw.add_faults_at_calls(&mut model.faults, kinds, from.unwrap_or(0), millis);
+        model.faults.sort_by_key(|fault| fault.at);
+        model.remove_ineffective();
         model
     }
 }
@@ -177,6 +203,21 @@ impl Draw {
                     ..Network::default()
                 });
             }
+            FaultKind::Duplicate => {
+                fault.link = Some(Links {
+                    duplicate: Some(Share(self.pick(&[0.1, 0.3]))),
+                    ..Links::new(nodes)
+                });
+            }
+            FaultKind::Reset => {
+                fault.link = Some(Links {
+                    sever: Some(Share(self.pick(&[0.02, 0.1]))),
+                    ..Links::new(nodes)
+                });
+            }
+            FaultKind::FailedLookup => fault.at_call = Some(self.errors(nodes, Call::Lookup)),
+            FaultKind::FailedAccept => fault.at_call = Some(self.errors(nodes, Call::Accept)),
+            FaultKind::FailedSync => fault.at_call = Some(self.errors(nodes, Call::Sync)),
             FaultKind::SlowLink => {
                 fault.link = Some(Links {
                     one_way: self.one_in(3),
@@ -261,7 +302,7 @@ impl Draw {
     }
 
     /// Returns up to a third of the nodes, and at least one.
-    fn few(&mut self) -> Nodes {
+    pub(super) fn few(&mut self) -> Nodes {
         let mut pool = Vec::from_iter(0..self.nodes);
         self.take_from(&mut pool, self.nodes.div_ceil(3).min(MOST_NODES))
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::check::{Check, Queries};
 use crate::hosts::Usage;
+use crate::scenario::format::fault::AtCall;
 use crate::scenario::report::reach::Reach;
 use crate::scenario::report::recorder::Recorder;
 use crate::scenario::report::{Report, WRONG_VIEWS, count};
@@ -42,7 +43,12 @@ pub(super) fn fill(report: &mut Report, world: &World, joining: Usage) {
     report.simulated = world.now().as_nanos() as f64 / 1e9;
     report.occurrences = world.occurrences();
     measure(report, world.total_usage(), joining);
-    let faults = world.faults().iter().filter(|(_, count)| *count > 0);
+    let struck_calls = world.hosts.iter().map(|it| it.tenant.struck_calls).sum();
+    let faults = world
+        .faults()
+        .iter()
+        .chain([(AtCall::COUNTER, struck_calls)]);
+    let faults = faults.filter(|(_, count)| *count > 0);
     report.faults = faults.map(|(name, n)| (name.to_owned(), n)).collect();
     for (check, tally) in world.tallies() {
         let tally = tally.into_iter().map(|(what, n)| (what.to_owned(), n));

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::scenario::format::fault::Fault;
+use crate::scenario::format::fault::{AtCall, Fault};
 use crate::scenario::format::model::Model;
 use crate::scenario::format::plan::draws;
 use crate::scenario::format::values::nodes::Nodes;
@@ -74,7 +74,7 @@ impl Model {
         candidates
     }
 
-    /// Returns the valid scenarios in which one fault has fewer nodes, or is shorter.
+    /// Returns the valid scenarios in which one fault has fewer nodes, is shorter, or strikes less often.
     #[must_use]
     pub fn with_milder_faults(&self) -> Vec<Self> {
         let mut candidates = Vec::new();
@@ -113,6 +113,12 @@ fn milder(fault: &Fault, count: usize) -> Vec<Fault> {
             milder.push(narrower);
         }
     }
+    if let Some(at_call) = &fault.at_call {
+        milder.extend(simpler(at_call).into_iter().map(|at_call| Fault {
+            at_call: Some(at_call),
+            ..fault.clone()
+        }));
+    }
     if let Some(Span(lasts)) = fault.lasts.filter(|lasts| lasts.0 >= 2 * SHORTEST) {
         let half = Duration::from_millis(lasts.as_millis() as u64 / 2);
         milder.push(Fault {
@@ -121,6 +127,29 @@ fn milder(fault: &Fault, count: usize) -> Vec<Fault> {
         });
     }
     milder
+}
+
+/// Returns the variants of a fault at a call that strike less often, or lack an option.
+fn simpler(fault: &AtCall) -> Vec<AtCall> {
+    let changes: [fn(&mut AtCall); 5] = [
+        |it| it.times = None,
+        |it| {
+            it.times = it
+                .times
+                .map(|times| times.min(16) / 2)
+                .filter(|half| *half > 1)
+        },
+        |it| it.together = false,
+        |it| it.chance = None,
+        |it| it.skip = 0,
+    ];
+    let mut variants = Vec::from_iter(changes.map(|change| {
+        let mut variant = fault.clone();
+        change(&mut variant);
+        variant
+    }));
+    variants.retain(|variant| variant != fault);
+    variants
 }
 
 /// Names the nodes of a fault, as the end of a phrase that begins with its kind.

@@ -150,7 +150,8 @@ impl World {
         let side = side_of(end);
         connection.is_forgotten[side as usize] = is_forgotten;
         if is_forgotten {
-            self.sockets().abort_stream(id, side);
+            // What has left the host still arrives.
+            self.network.streams.abort(id, side, u64::MAX);
         } else {
             self.network.streams.close(id, side);
         }

@@ -212,6 +212,18 @@ impl World {
 }
 
 impl Process<'_> {
+    /// Returns `true` if this address is in the host's subnet, and no host with power has it.
+    ///
+    /// Unless the scenario has subnets, a world has them if its seed is odd. A service must cope with both networks.
+    #[must_use]
+    pub fn misses_neighbour(&self, addr: SocketAddr) -> bool {
+        let Self { world, node } = self;
+        let has_subnets = world.network.has_subnets || world.seed % 2 == 1;
+        let is_missing =
+            |other: usize| world.hosts[other].off && world.network.share_region((*node, other));
+        has_subnets && world.host_with(addr).is_none_or(is_missing)
+    }
+
     /// Sends a packet of the application's own sockets. Returns `None` if it goes to no host.
     pub fn transmit(&mut self, packet: Packet) -> Option<Sent> {
         let Self { world, node } = self;

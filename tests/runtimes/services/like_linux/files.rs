@@ -80,7 +80,8 @@ async fn open(root: &Path, choices: &mut Choices) -> (String, Option<File>) {
 
 async fn on_file(file: &mut File, choices: &mut Choices) -> String {
     let is_file = file.metadata().await.unwrap().is_file();
-    let number = choices.below(30);
+    // Some offsets are in other pages, so that files have holes.
+    let number = choices.below(30) * [1, 1, 1, 300][choices.below(4)];
     match choices.below(10) {
         0..=2 => {
             let written = shown(file.write(&choices.bytes(20)).await);

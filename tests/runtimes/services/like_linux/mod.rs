@@ -2,6 +2,7 @@
 //!
 //! `SERF_PROGRAMS=1000` runs that many of each kind.
 
+mod edges;
 mod files;
 mod sockets;
 

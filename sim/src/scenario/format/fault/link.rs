@@ -40,6 +40,12 @@ pub struct Links {
     /// The probability of packet loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<Share>,
+    /// The probability that a datagram arrives twice.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub duplicate: Option<Share>,
+    /// The probability that a write breaks its stream.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sever: Option<Share>,
     /// Bursts of loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub burst: Option<BurstLoss>,
@@ -80,6 +86,8 @@ impl Links {
             one_way: false,
             latency: None,
             loss: None,
+            duplicate: None,
+            sever: None,
             burst: None,
             flap: None,
             traffic: Traffic::All,
@@ -94,6 +102,8 @@ impl Links {
         Network {
             latency: self.latency.or(base.latency),
             loss: self.loss.unwrap_or(base.loss),
+            duplicate: self.duplicate.unwrap_or(base.duplicate),
+            sever: self.sever.unwrap_or(base.sever),
             burst: self.burst.or(base.burst),
             mtu: self.mtu.or(base.mtu),
             ..base.clone()

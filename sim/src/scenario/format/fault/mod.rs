@@ -4,6 +4,7 @@
 //! CONTRIBUTING.md has the recipe for a new one.
 
 mod affected;
+mod at_call;
 mod crash;
 mod drift;
 mod firewall;
@@ -44,6 +45,7 @@ use super::values::nodes::{Node, Nodes};
 use super::values::units::{Span, only_one};
 use super::work::query::Query;
 
+pub use at_call::AtCall;
 pub use crash::{Back, Crash};
 pub use drift::Drift;
 pub use firewall::Firewall;
@@ -225,6 +227,8 @@ faults! {
     "firewall" firewall: Firewall as Firewall,
     /// Lets processes run only for short slices, at random times.
     "starve" starve: Starve as Starve,
+    /// Strikes services just before or after a call.
+    "at_call" at_call: AtCall as AtCall,
 }
 
 impl Fault {
