@@ -117,6 +117,28 @@ fn neither_an_older_rollout_nor_another_handler_undoes_what_a_rollout_has_left()
 }
 
 #[test]
+fn a_drain_behind_which_two_handlers_have_failed_ends_only_when_both_have_succeeded() {
+    let site = Site::new();
+    let patch: &[&str] = &["-event-handler=user:patch=grep -q good"];
+    let hosts = site.hosts([("w1", patch)]);
+    let run = |args: &str, result: &str, state: &str| {
+        let args = format!("-node=w1 -grace=0s {args}");
+        let report = rollout(&site.lb, &args, result, state);
+        report["hosts"][0]["drained"] == true
+    };
+    assert!(run("-drain deploy bad", "failed", "failed"));
+    assert!(run("-wait=1s deploy sick", "failed", "unhealthy"));
+    assert!(run("-drain patch bad", "failed", "failed"));
+    // The other failure is no excuse for a service that was down before it.
+    assert!(run("-wait=1s deploy sick", "failed", "unhealthy"));
+    assert!(run("-drain deploy v2", "succeeded", "succeeded"));
+    wait_for(&site.lb, "web", "out", "has failed here: exit status 1");
+    assert!(health(&hosts[0]).contains("rollout-drain"));
+    assert!(!run("patch good", "succeeded", "succeeded"));
+    wait_for(&site.lb, "web", "up", "");
+}
+
+#[test]
 fn another_member_stops_a_step_that_hangs_and_its_host_says_that_it_is_stuck() {
     let site = Site::new();
     let hosts = site.hosts([("w1", &[]), ("w2", &[])]);
@@ -132,8 +154,12 @@ fn another_member_stops_a_step_that_hangs_and_its_host_says_that_it_is_stuck() {
     command.wait_for("stopped: w2 has stopped it");
     assert!(!health(&hosts[0]).contains("rollout-stuck"));
     site.let_go();
-    rollout(&site.lb, "-node=w1 deploy v1", "succeeded", "succeeded");
+    let report = rollout(&site.lb, "-node=w1 deploy v1", "succeeded", "succeeded");
     assert_eq!(site.runs(), ["w1 v2", "w1 v1"]);
+
+    let args = ["-stop", report["id"].as_str().unwrap()];
+    let said = stdout(&site.lb.run(Which::Ours, "rollout", &args));
+    assert!(said.contains("it had already succeeded"), "{said}");
 }
 
 #[test]

@@ -13,8 +13,6 @@ fn hosts_restart_one_at_a_time_and_the_command_outlasts_the_restart_of_its_own_a
     let site = Site::new();
     let snapshots = ["w1", "w2"].map(|name| snapshot(&site, name));
     let [own, other] = site.hosts([("w1", &[&snapshots[0]]), ("w2", &[&snapshots[1]])]);
-    // One step returns before its host goes down, and the other goes down with it.
-    site.files.write("hold-w1", "");
     let args = "-tag=role=web -restart -drain -grace=0s -batch=100% deploy v2".split(' ');
     let args = Vec::from_iter(
         ["rollout", "-rpc-addr", &own.rpc_addr]
@@ -30,18 +28,28 @@ fn hosts_restart_one_at_a_time_and_the_command_outlasts_the_restart_of_its_own_a
     assert_eq!(site.runs(), ["w2 v2"]);
     let _other = site.host_at(ip, "w2", &[&snapshots[1]]);
 
-    eventually("the second step", || {
-        site.runs()
-            .get(1)
-            .map(drop)
-            .ok_or(command.lines().join("\n"))
-    });
+    own.process.wait_for("waiting for the restart");
     let ip = own.ip;
     drop(own);
     let _own = site.host_at(ip, "w1", &[&snapshots[0]]);
     assert_eq!(command.exit_code(), Some(0), "{:#?}", command.lines());
     assert_eq!(site.runs(), ["w2 v2", "w1 v2"]);
     wait_until(&site.lb, |all| all.iter().all(|it| it["state"] == "up"));
+}
+
+#[test]
+fn a_crash_during_the_step_is_not_taken_for_the_restart() {
+    let site = Site::new();
+    let snapshots = ["w1", "w2"].map(|name| snapshot(&site, name));
+    let [first, _second] = site.hosts([("w1", &[&snapshots[0]]), ("w2", &[&snapshots[1]])]);
+    let (mut command, _) = site.held(&["-restart", "-drain"]);
+    let ip = first.ip;
+    drop(first);
+    let _first = site.host_at(ip, "w1", &[&snapshots[0]]);
+    command.wait_for("w1: restarted: its agent went down before the step had ended");
+    assert_eq!(command.exit_code(), Some(1));
+    assert_eq!(site.runs(), ["w1 v2"]);
+    crate::registration::wait_for(&site.lb, "web", "out", "has failed here");
 }
 
 #[test]

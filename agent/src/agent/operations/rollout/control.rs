@@ -56,6 +56,11 @@ impl Agent {
             Ok(found) => found,
             Err(unknown) => return self.stop_unlisted(id, progress).await.ok_or(unknown),
         };
+        // An operator who has picked the wrong id must not believe that the right one has stopped.
+        let deed = match &*header.result {
+            result @ (rollout::SUCCEEDED | rollout::FAILED) => format!("it had already {result}"),
+            _ => format!("{} has stopped it", self.handle.name()),
+        };
         let stop = || Call::Stop { id: id.to_owned() };
         // The coordinator comes first, so that it does not take the end of a step for the release's failure.
         let was_coordinated = self.is_coordinated(&header).await;
@@ -67,8 +72,7 @@ impl Agent {
         let mut header = self.stored_header(id).await.unwrap_or(header);
         let hosts = self.statuses(&header, &plan).await?;
         progress.hosts(&hosts).await;
-        let own = self.handle.name();
-        let summary = format!("{own} has stopped it; {}", tally::summary(&hosts));
+        let summary = format!("{deed}; {}", tally::summary(&hosts));
         if matches!(
             &*header.result,
             rollout::RUNNING | rollout::INTERRUPTED | rollout::BLOCKED

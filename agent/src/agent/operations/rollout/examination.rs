@@ -54,7 +54,7 @@ impl Baseline {
                 baseline.repairs &= !drains.keeps_out(id);
                 let was_judged =
                     |it: &Record| it.terms().covers(service) && !it.status.ignored.contains(id);
-                if !failed.is_some_and(was_judged) || drains.keeps_out(id) {
+                if !failed.is_some_and(was_judged) || drains.excuses(id) {
                     baseline.ignored.insert(id.clone(), failure);
                     continue;
                 }

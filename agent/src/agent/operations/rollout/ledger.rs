@@ -54,7 +54,7 @@ impl Record {
     /// Records that the checks have passed. The watch begins, if there is one.
     pub(super) fn pass(&mut self, proof: Proof) {
         let status = &mut self.status;
-        // A restart that the step has not caused looks the same, and the checks may then have judged the old release.
+        // Only an upgrade from version 0.1.6 gets here without an exit status. It has at least replaced the agent.
         let is_unfinished = status.exit_status.is_none();
         if is_unfinished {
             let note = " It restarted before the step had ended, so it is no canary.";
@@ -93,7 +93,14 @@ impl Record {
         let status = &mut self.status;
         match status.stage {
             Stage::Preparing => status.fail(Stage::Skipped, "its agent restarted before the step"),
-            Stage::Running if is_expected => status.stage = Stage::Checking,
+            Stage::Running if is_expected && status.exit_status == Some(0) => {
+                status.stage = Stage::Checking;
+            }
+            // A crash looks the same as a restart for which the step has waited, and the old release would pass the checks.
+            Stage::Running if is_expected => status.fail(
+                Stage::Restarted,
+                "its agent went down before the step had ended; a step must ask for the restart and exit with 0, without waiting for it",
+            ),
             Stage::Running => status.fail(
                 Stage::Restarted,
                 "its agent restarted during the step, which may not have finished",

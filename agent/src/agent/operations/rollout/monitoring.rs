@@ -8,7 +8,7 @@ use serde::Serialize;
 use serf_core::{ClusterState, Status};
 use serf_tokio::States;
 
-use super::drains::maker;
+use super::drains::owners;
 use super::registry::stored;
 use super::tally::Tally;
 use crate::agent::Agent;
@@ -119,7 +119,7 @@ impl Agent {
     /// Returns one of the drains that roll-outs have made on this host.
     pub(super) fn rollout_drain(&self) -> Option<Drained> {
         let mut drains = self.announcer.services().drained().into_iter();
-        drains.find(|drain| maker(drain).is_some())
+        drains.find(|drain| !owners(drain).is_empty())
     }
 
     /// Returns the warning of `/healthz` about a drain that a roll-out has left.

@@ -37,15 +37,10 @@ fn draw_defect(world: &mut World, rollout: &Rollout) -> Defect {
     let service = random.choice(Vec::from_iter(named)).unwrap();
     let mut defects = vec![
         Defect::StepFails,
+        Defect::StepHangs,
         Defect::Breaks(service),
         Defect::Deregisters(service),
     ];
-    // A restart that is expected ends a step, and cannot be told from one that the step has caused.
-    if rollout.terms.restart {
-        defects.remove(0);
-    } else {
-        defects.push(Defect::StepHangs);
-    }
     if let pause @ 2.. = rollout.options.pause.as_secs() {
         let delay = random.u64(2..=pause);
         let length = random.choice([1, 3, 1000]).unwrap();
@@ -82,10 +77,7 @@ fn a_bad_release_reaches_no_more_hosts_than_allowed_and_the_command_fails() {
         reports.extend(world.run(&mut rollout));
         world.settle();
 
-        let is_reached = |it: &&Machine| match rollout.terms.restart {
-            true => it.has_installed(),
-            false => !it.runs.is_empty(),
-        };
+        let is_reached = |it: &&Machine| !it.runs.is_empty();
         let machines = world.machines.iter().filter(|it| harms(defect, it));
         let (harmed, others): (Vec<_>, Vec<_>) = machines.partition(is_reached);
         // The canaries go together while there is one failure too few to stop them.
@@ -188,7 +180,7 @@ fn under_faults_a_minimum_holds_no_step_runs_twice_and_the_report_is_true() {
     });
 }
 
-/// The model of a host asserts that no roll-out touches the drain of an operator or of another handler.
+/// The model of a host asserts that no roll-out touches the drain of an operator, or ends one that another handler needs.
 #[test]
 fn an_older_rollout_never_undoes_a_newer_one_nor_does_any_end_a_drain_of_another() {
     let mut late_runs = 0;

@@ -31,9 +31,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often checks are repeated meanwhile, whatever their intervals.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A shutdown signals all processes, in any order. This is how long the agent's signal may come after the step's.
-const SHUTDOWN_SKEW: Duration = Duration::from_secs(1);
-
 /// Takes the turn that the ledger has just allowed.
 pub(super) fn take(agent: &Arc<Agent>, id: &str) {
     if let Some(turn) = Turn::new(agent, id) {
@@ -97,10 +94,7 @@ impl Turn {
             Ok(run) => run,
             Err(why) => return self.skip(why).await,
         };
-        if run.is_signalled && self.terms.restart {
-            sleep(SHUTDOWN_SKEW).await;
-        }
-        // The step has gone down with the agent, whose next start decides what that means.
+        // The step has gone down with the agent, whose next start records that.
         if run.is_signalled && self.agent.is_stopping() {
             return;
         }
@@ -185,6 +179,8 @@ impl Turn {
 
     /// Returns only if the restart that the step has asked for does not come. The checks would pass until it does.
     async fn await_restart(&self) {
+        // The next start needs the step's exit status. The store reports its own failures.
+        let _ = self.agent.save_ledger().await;
         let wait = self.record().options.wait;
         tracing::info!(target: "agent", "Roll-out {}: waiting for the restart", self.step.id);
         let why = timeout(wait, self.stopped()).await;
@@ -339,9 +335,10 @@ impl Turn {
             .await;
     }
 
-    /// Without a services file, a restart has ended the drain.
+    /// Without a services file, a restart has ended the drain, also one of another roll-out on which this turn relies.
     async fn drain_again(&self) {
-        if self.record().status.drained {
+        let record = self.record();
+        if record.status.drained || record.options.drain {
             self.drain().await;
         }
     }

@@ -3,7 +3,7 @@
 
 mod turn;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::super::examination::Examination;
@@ -77,8 +77,8 @@ pub(super) struct Machine {
     pub(super) cut_off_until: u64,
     /// The handler and the release of each step that has started.
     pub(super) runs: Vec<(String, Release)>,
-    /// The handler whose roll-out has made each drain, as an observer would note it.
-    drained_for: BTreeMap<String, String>,
+    /// The handlers that have made each drain or have failed behind it, as an observer would note them.
+    drained_for: BTreeMap<String, BTreeSet<String>>,
     /// The release whose step has ended, and when its services have come up.
     installed: Option<(Release, u64)>,
     reboot_at: Option<u64>,
@@ -96,11 +96,6 @@ impl Machine {
 
     pub(super) fn is_idle(&self) -> bool {
         self.tasks.is_empty() && self.is_reachable()
-    }
-
-    /// Returns whether a step has got as far as installing its release.
-    pub(super) fn has_installed(&self) -> bool {
-        self.installed.is_some()
     }
 
     /// Returns whether a service would answer a request that a balancer sends it.

@@ -7,7 +7,7 @@ use crate::agent::operations::rollout::drains::{Change, Drains};
 use crate::agent::operations::rollout::examination::{Baseline, Examination, Finding};
 use crate::agent::operations::rollout::ledger::Record;
 use crate::agent::operations::rollout::messages::{Stage, Status};
-use crate::discovery::service::Drained;
+use crate::discovery::service::{Drained, WHOLE_HOST};
 
 impl Machine {
     pub(super) fn record(&self, id: &str) -> Record {
@@ -43,16 +43,29 @@ impl Machine {
         let handler = &record.step.name;
         for Change { id, to, .. } in changes(self.drains(record)) {
             match self.drains.remove(&id) {
-                Some(reason) => assert!(reason != OPERATOR && self.drained_for[&id] == *handler),
-                None => assert!(record.terms().covers(&id), "{id} is not named"),
+                Some(reason) => {
+                    let is_alone = || self.drained_for[&id].iter().all(|it| it == handler);
+                    assert!(reason != OPERATOR && (to.is_some() || is_alone()));
+                }
+                None => {
+                    assert!(record.terms().covers(&id), "{id} is not named");
+                    let handlers = [handler.clone()].into();
+                    self.drained_for.insert(id.clone(), handlers);
+                }
             }
-            self.drained_for.insert(id.clone(), handler.clone());
             self.drains.extend(to.map(|reason| (id, reason)));
         }
     }
 
     fn fail(&mut self, record: &Record, stage: Stage, why: &str) -> Option<Task> {
         self.change_drains(record, |drains| drains.keep(why));
+        let named = record.terms().services;
+        for (id, handlers) in &mut self.drained_for {
+            let is_asked_for = named.contains(id) || (named.is_empty() && id == WHOLE_HOST);
+            if record.options.drain && is_asked_for {
+                handlers.insert(record.step.name.clone());
+            }
+        }
         self.update(&record.step.id, |it| it.status.fail(stage, why));
         None
     }
@@ -120,6 +133,9 @@ impl Machine {
                     Finding::Unhealthy(why) => self.fail(&record, Stage::Unhealthy, &why),
                     Finding::Healthy => {
                         self.change_drains(&record, |drains| drains.restore());
+                        for handlers in self.drained_for.values_mut() {
+                            handlers.remove(&record.step.name);
+                        }
                         let drains = self.drains(&record);
                         self.update(id, |it| it.pass(examination.proof(&evidence, &drains)));
                         Some(Task::Watch {
