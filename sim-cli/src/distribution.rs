@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use serf_sim::scenario::{Report, TAIL, quantile};
+use serf_sim::scenario::{Report, TAIL};
 use serf_sim_report::table::{rank, resolves};
 use serf_sim_report::withheld::Withheld;
 
@@ -203,13 +203,9 @@ impl Numbers {
         for (name, times) in report.times().into_iter().filter(|it| !it.1.is_empty()) {
             let of = self.of.entry(format!("{name} [s]")).or_default();
             of.add(true, times);
-            for (label, share) in TAIL {
-                let tail = self
-                    .tails
-                    .entry(format!("{name} [s], {label}"))
-                    .or_default();
-                tail.add(true, quantile(times, share).as_slice());
-            }
+        }
+        for (name, time) in report.tails() {
+            self.tails.entry(name).or_default().add(true, &[time]);
         }
         for (name, count) in &report.faults {
             let of = self.faults.entry(name.clone()).or_default();

@@ -2,8 +2,8 @@
 
 use serf_sim::World;
 use serf_sim::check::Check;
-use serf_sim::chronicle::{Chain, Chronicle};
-use serf_sim::scenario::model::{Impact, Side};
+use serf_sim::chronicle::{Chain, Chronicle, Volume, Volumes};
+use serf_sim::scenario::model::{Impact, Needs, Side};
 use serf_sim::scenario::{Report, Trial};
 use serf_sim_report::withheld::Withheld;
 use serf_sim_report::{Page, sides};
@@ -14,41 +14,50 @@ use crate::interrupt;
 /// What is kept of a world, so that only one is in memory at a time.
 pub(crate) struct Evidence {
     chronicle: Option<Chronicle>,
+    volumes: Option<Volumes>,
     pub(crate) sides: Vec<Side>,
     chain: Option<Chain>,
-    /// The faults that a failure without a chain needs, if they were found.
-    causes: Option<Vec<usize>>,
+    needs: Option<Needs>,
+    /// The traffic behind a failure that is about too much of it.
+    excess: Vec<Volume>,
 }
 
 impl Evidence {
-    /// Returns the check that a run needs for the charts of its page.
-    pub(crate) fn check(scenario: &Trial) -> Box<dyn Check> {
-        Box::new(Chronicle::by_zone(&scenario.model().zones()))
+    /// Returns the checks that a run needs for the charts of its page.
+    pub(crate) fn checks(scenario: &Trial, seed: u64) -> Vec<Box<dyn Check>> {
+        let model = scenario.model();
+        vec![
+            Box::new(Chronicle::by_zone(&model.zones())),
+            Box::new(model.volumes(seed)),
+        ]
     }
 
     pub(crate) fn of(scenario: &Trial, report: &Report, mut world: World) -> Self {
         let model = scenario.model();
         let goes_on = &mut || !interrupt::requested();
         let chronicle = world.take_check();
+        let volumes = world.take_check();
         let sides = Impact::sides(&world);
         let chain = model.explain(report, world, goes_on);
-        let is_unexplained = report.failure.is_some() && chain.is_none();
         Self {
             chronicle,
+            volumes,
             sides,
+            needs: model.needs(report, goes_on),
+            excess: model.excess_traffic(report, chain.as_ref(), goes_on),
             chain,
-            causes: is_unexplained
-                .then(|| model.causes(report, goes_on))
-                .flatten(),
         }
     }
 
     /// Explains the run, if it failed. `arguments` select its scenario.
     pub(crate) fn failed(&self, trial: &Trial, report: &Report, arguments: &str) -> Option<Failed> {
         let failed = Failed::of(trial, report, arguments)?;
-        Some(match &self.causes {
-            Some(causes) => failed.with_causes(trial, report, causes),
-            None => failed.with_chain(trial, report, self.chain.as_ref()),
+        let failed = failed
+            .with_chain(trial, report, self.chain.as_ref())
+            .with_traffic(&self.excess);
+        Some(match &self.needs {
+            Some(needs) => failed.with_needs(trial, report, needs),
+            None => failed,
         })
     }
 
@@ -62,11 +71,14 @@ impl Evidence {
     ) -> Page<'a> {
         let mut page = Page::new(name, scenario, report, self.chronicle.as_ref(), repeat);
         page.chain = self.chain.as_ref();
+        page.needs = self.needs.as_ref();
+        page.volumes = self.volumes.as_ref();
         let withheld = Withheld::of(&scenario.model());
         page.sections
             .push(sides::html_without(&self.sides, &withheld));
         let touching = self.chain.as_ref().map(|chain| chain.faults.clone());
-        if let Some(faults) = self.causes.clone().or(touching) {
+        let needed = self.needs.as_ref().map(|needs| needs.faults.clone());
+        if let Some(faults) = needed.or(touching.filter(|faults| !faults.is_empty())) {
             page.blamed = faults;
         }
         page

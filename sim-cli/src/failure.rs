@@ -5,8 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use serf_sim::chronicle::Chain;
-use serf_sim::scenario::model::{Fault, Model, failure_kind};
+use serf_sim::chronicle::{Chain, Volume};
+use serf_sim::scenario::model::{Fault, Model, Needs, failure_kind};
 use serf_sim::scenario::{Report, Trial, Wrong};
 use serf_sim_report::table::heading;
 
@@ -24,15 +24,24 @@ pub(crate) struct Failed {
     trace: String,
     /// The command that reproduces it.
     pub(crate) repeat: String,
-    /// The faults that touched the chain of messages or, without one, those that it needs or else the suspects.
+    /// The faults that it needs, or else those that touched the chain of messages, or else the suspects.
     #[serde(default)]
     faults: Vec<String>,
-    /// Whether `faults` are those of a chain of messages.
+    /// Whether it has a chain of messages.
     #[serde(default)]
     explained: bool,
+    /// Whether no fault touched that chain.
+    #[serde(default)]
+    untouched: bool,
     /// The number of faults that it needs, if further runs have found them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     needs: Option<usize>,
+    /// The work and the settings that it needs, as far as further runs have found them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    conditions: Vec<String>,
+    /// The shares of each kind of traffic, if there was too much of it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    traffic: Vec<String>,
     /// The chain. A sweep keeps it only for its first failure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) messages: Vec<String>,
@@ -47,7 +56,10 @@ impl Failed {
             seed: report.seed,
             faults: described(&model.suspects(report), &model, report),
             needs: None,
+            conditions: Vec::new(),
+            traffic: Vec::new(),
             explained: false,
+            untouched: false,
             messages: Vec::new(),
             wrong,
             trace: report.trace.clone(),
@@ -55,7 +67,7 @@ impl Failed {
         })
     }
 
-    /// Adds the chain of messages, if there is one, and keeps only the faults that touched it.
+    /// Adds the chain of messages, if there is one. If faults touched it, they replace the suspects.
     pub(crate) fn with_chain(
         mut self,
         trial: &Trial,
@@ -63,17 +75,36 @@ impl Failed {
         chain: Option<&Chain>,
     ) -> Self {
         if let Some(chain) = chain {
-            self.faults = described(&chain.faults, &trial.model(), report);
             self.messages = chain.lines();
             self.explained = true;
+            // A fault can delay a message without touching it, as by the views that it leaves behind.
+            self.untouched = chain.faults.is_empty();
+            if !self.untouched {
+                self.faults = described(&chain.faults, &trial.model(), report);
+            }
         }
         self
     }
 
-    /// Keeps only the faults that the failure [needs](Model::causes).
-    pub(crate) fn with_causes(mut self, trial: &Trial, report: &Report, causes: &[usize]) -> Self {
-        self.faults = described(causes, &trial.model(), report);
-        self.needs = Some(causes.len());
+    /// Names only what the failure [needs](Model::needs).
+    pub(crate) fn with_needs(mut self, trial: &Trial, report: &Report, needs: &Needs) -> Self {
+        let model = trial.model();
+        self.faults = described(&needs.faults, &model, report);
+        self.needs = (!model.faults.is_empty()).then_some(needs.faults.len());
+        let file = serde_json::to_value(&model).unwrap_or_default();
+        let work = needs.work.iter().flatten().map(|nth| format!("work.{nth}"));
+        let keys = work.chain(needs.settings.iter().flatten().cloned());
+        let describe = |key: String| match file.pointer(&format!("/{}", key.replace('.', "/"))) {
+            // A list, such as that of the members, can be long.
+            Some(value) if !value.is_array() => format!("{key} = {}", inline(value)),
+            _ => key,
+        };
+        self.conditions = keys.map(describe).collect();
+        self
+    }
+
+    pub(crate) fn with_traffic(mut self, volumes: &[Volume]) -> Self {
+        self.traffic = volumes.iter().map(Volume::summary).collect();
         self
     }
 
@@ -90,7 +121,10 @@ impl Failed {
             failure: Some(self.wrong.clone()),
             ..Report::default()
         };
-        let traced = self.faults.iter().filter(|_| self.explained);
+        let traced = self
+            .faults
+            .iter()
+            .filter(|_| self.explained && !self.untouched);
         let kinds = traced.filter_map(|fault| fault.split(" = ").next()?.rsplit(' ').next());
         format!(
             "{:?} {:?}",
@@ -114,24 +148,32 @@ impl fmt::Display for Failed {
         for line in &self.messages {
             writeln!(f, "  {line}")?;
         }
-        match (self.explained, self.faults.is_empty()) {
-            _ if self.needs == Some(0) => writeln!(f, "  it also fails without any of the faults")?,
-            _ if self.needs.is_some() => {
-                writeln!(f, "  it needs only these faults, and each of them; it came")?
+        for line in &self.traffic {
+            writeln!(f, "  the bytes {line}")?;
+        }
+        match self.needs {
+            Some(0) => writeln!(f, "  it also fails without any fault")?,
+            Some(_) => writeln!(f, "  it needs only these faults, and each of them; it came")?,
+            None if self.faults.is_empty() => {}
+            None if self.explained && !self.untouched => {
+                writeln!(f, "  its messages were hindered")?
             }
-            (true, true) => writeln!(f, "  no fault that the scenario lists touched its messages")?,
-            (true, false) => writeln!(f, "  its messages were hindered")?,
-            (false, false) => writeln!(
+            None => writeln!(
                 f,
                 "  the cause is not traced; these faults are the closest to it, and it came"
             )?,
-            (false, true) => {}
         }
         for fault in &self.faults {
             writeln!(f, "    after the fault {fault}")?;
         }
         if let Some(more) = self.needs.and_then(|all| all.checked_sub(FAULTS + 1)) {
             writeln!(f, "    and {} more", more + 1)?;
+        }
+        if !self.conditions.is_empty() {
+            writeln!(f, "  it needs this work and these settings:")?;
+        }
+        for condition in &self.conditions {
+            writeln!(f, "    {}", condition.replace(char::is_control, "?"))?;
         }
         writeln!(f, "  repeat it: {repeat}")?;
         writeln!(f, "  see it:    {repeat} --report seed-{}.html", self.seed)?;

@@ -77,7 +77,7 @@ pub(crate) fn run(args: &Args) -> Result<Verdict, BadInput> {
     }
     if let Some(path) = &args.report {
         check_writable(path)?;
-        checks.push(Evidence::check(&scenario));
+        checks.extend(Evidence::checks(&scenario, seed));
     }
     interrupt::watch();
     let start = Instant::now();
@@ -154,7 +154,7 @@ pub(crate) fn write_report(
     scenario: &Trial,
     seed: u64,
 ) -> Result<(), BadInput> {
-    let (report, world) = watched(scenario, seed, vec![Evidence::check(scenario)]);
+    let (report, world) = watched(scenario, seed, Evidence::checks(scenario, seed));
     let evidence = Evidence::of(scenario, &report, world);
     let look = closer_look::Options::default();
     write_page(path, source, &look, scenario, &report, &evidence, None)

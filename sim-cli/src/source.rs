@@ -62,7 +62,7 @@ impl Source {
             .map_err(|BadInput(what)| BadInput(format!("{name}: {what}")))?;
         check_memory(&scenario)?;
         hint(&scenario.cluster);
-        warn_of_overrun(&scenario);
+        warn(&scenario);
         Ok(Scenarios::One(Box::new(scenario)))
     }
 
@@ -233,11 +233,12 @@ fn check_memory(scenario: &Trial) -> Result<(), BadInput> {
     }
 }
 
-/// Says, once, that a run will be longer than its scenario states.
-fn warn_of_overrun(scenario: &Trial) {
+/// Says, once, how a run may differ from what its scenario seems to say.
+fn warn(scenario: &Trial) {
     static SHOWN: Once = Once::new();
-    if let Some(overrun) = scenario.overrun() {
-        SHOWN.call_once(|| errln!("warning: {overrun}"));
+    let warnings = scenario.model().warnings();
+    if !warnings.is_empty() {
+        SHOWN.call_once(|| errln!("warning: {}", warnings.join("\nwarning: ")));
     }
 }
 

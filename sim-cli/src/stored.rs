@@ -24,6 +24,9 @@ pub(crate) struct Run<'a> {
     /// Why the run was longer than `lasts`, if a fault made it so.
     #[serde(skip_serializing_if = "Option::is_none")]
     overrun: Option<String>,
+    /// How the run may differ from what its scenario seems to say.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
     /// The statistics that say nothing about real agents, because all nodes are the model of HashiCorp's.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     withheld: Vec<&'static str>,
@@ -54,6 +57,7 @@ impl<'a> Run<'a> {
             verdict: Verdict::of(report.failure.is_none()).label(),
             required: required.into_iter().map(pair).collect(),
             overrun: trial.overrun(),
+            warnings: trial.model().warnings(),
             withheld: trial.model().withheld(),
             sides,
             report,

@@ -66,7 +66,7 @@ pub(crate) struct Args {
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum FigureName {
-    /// Time from the end of the last fault until the views stop changing
+    /// Time from the end of the last fault that changed a view until the views stop changing
     Convergence,
     /// Time until the last node notices a crash
     Detection,
@@ -135,6 +135,13 @@ pub(crate) fn worst(args: &Args) -> Result<Verdict, BadInput> {
     }
     let search = Search::new(&model, goal, args.seed);
     let mut search = search.map_err(|error| BadInput(error.to_string()))?;
+    let lasts = search.calm().lasts;
+    if lasts != model.lasts {
+        errln!(
+            "note: lasts is {}, and the search extends it to {lasts}",
+            model.lasts
+        );
+    }
     let runner = Runner::new(goal, args);
     climb(&mut search, &runner, args);
 

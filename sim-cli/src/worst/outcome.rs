@@ -72,7 +72,7 @@ struct Stored<'a> {
     worst: Readings,
     /// Each reading that was the worst until then, after its number of tries.
     records: &'a [(usize, Reading)],
-    /// The check that the worst scenario fails.
+    /// The check or the expectation that the worst scenario fails.
     failure: Option<&'a Failed>,
     scenario: String,
 }
@@ -113,18 +113,28 @@ impl<'a> Outcome<'a> {
         }
     }
 
-    /// Writes the files, runs the worst scenario with the standard checks, and prints the result.
+    /// Writes the files, runs the worst scenario with its checks and expectations, and prints the result.
     pub(super) fn conclude(mut self) -> Result<Verdict, BadInput> {
         let Some(most) = self.most() else {
             return self.nothing_measured();
         };
         let own = self.readings.1.own_seed.unwrap_or(most);
-        self.worst.about = format!("{}: {}", self.title(), shown(self.goal.figure, own));
+        self.worst.about = format!(
+            "{}: {}, from `serf-sim worst{}`",
+            self.title(),
+            shown(self.goal.figure, own),
+            self.args.source.arguments()
+        );
         if let Some(path) = self.args.out() {
             write(path, &self.worst.to_toml())?;
         }
         let trial = Trial::from(self.worst.clone());
-        let checks = Vec::from_iter(self.args.report.iter().map(|_| Evidence::check(&trial)));
+        let checks = self
+            .args
+            .report
+            .iter()
+            .flat_map(|_| Evidence::checks(&trial, trial.seed))
+            .collect();
         let (report, world) = watched(&trial, trial.seed, checks);
         let evidence = Evidence::of(&trial, &report, world);
         let arguments = match self.args.out() {
@@ -258,7 +268,9 @@ impl<'a> Outcome<'a> {
             );
         }
         if most.is_open {
-            errln!("a run ended before the figure was known: raise `lasts` to measure it");
+            errln!(
+                "a run ended before the figure was known, or refused an event: raise `lasts`, or send less"
+            );
         }
         if let Some(wrong) = self.unmet_limit(most, is_short) {
             errln!("FAILED: {}: {}", wrong.expected, wrong.found);

@@ -163,3 +163,33 @@ fn a_later_failure_of_the_same_kind_does_not_make_the_first_inevitable() {
     command(at, &format!("run s.toml --seed {seed} --report r.html"));
     assert!(read(at, "r.html").contains("From 2.00"));
 }
+
+#[test]
+fn a_fault_that_touched_no_message_is_named_if_the_failure_needs_it() {
+    let dir = directory();
+    let at = dir.path();
+    let scenario = "lasts = '2m'\ncluster = { nodes = 12, joined = true }\nexpect.delivered_to_all_within = '100ms'\n\
+                    fault = [{ at = '10s', for = '40s', partition.side = '0..5' }]\n\
+                    work = [{ from = '50100ms', every = '1s', event.payload = 100 }]";
+    write(at, "s.toml", scenario);
+    let (_, _, errors) = command(at, "run s.toml --report r.html --branches 0");
+    for wanted in [
+        "warning: no event meets fault.0",
+        "as alive",
+        "it needs only these faults",
+        "partition = {",
+        "work.0 = {",
+    ] {
+        assert!(errors.contains(wanted), "no {wanted:?} in {errors}");
+    }
+    let page = read(at, "r.html");
+    for wanted in [
+        "The failure needs",
+        "Bytes by kind, of all nodes",
+        "Bytes by kind, from ",
+    ] {
+        assert!(page.contains(wanted), "{wanted}");
+    }
+    let (_, swept, _) = command(at, "explore s.toml --seeds 0..1");
+    assert!(swept.contains("partition = {"), "{swept}");
+}

@@ -64,7 +64,6 @@ fn a_search_that_cannot_measure_anything_is_refused() {
     for (options, wanted) in [
         ("--figure traffic --limit 5s", "expected a whole number"),
         ("--figure detection --limit 5", "expected a duration"),
-        ("--figure detection --set lasts=5s", "1m or more"),
         (
             "--figure detection --nodes 2",
             "fewer members than the 1 that",
@@ -78,4 +77,31 @@ fn a_search_that_cannot_measure_anything_is_refused() {
         assert_eq!(code, Some(2), "{errors}");
         assert!(errors.contains(wanted), "{errors}");
     }
+}
+
+#[test]
+fn the_worst_scenario_keeps_the_expectations_and_a_short_one_is_extended() {
+    let dir = directory();
+    let at = dir.path();
+    let scenario = "lasts = '40s'\ncluster = { nodes = 5, joined = true }\n\
+                    work = [{ every = '1s', event = {} }]\nexpect.delivered_to_all_within = '100ms'";
+    write(at, "s.toml", scenario);
+    assert_eq!(command(at, "run s.toml").0, Some(0));
+    let (code, _, errors) = command(
+        at,
+        "worst s.toml --figure event-latency --among untouched --tries 0 --out same.toml",
+    );
+    assert_eq!(code, Some(0), "{errors}");
+    assert!(errors.contains("extends it to 1m"), "{errors}");
+
+    let (code, _, errors) = command(
+        at,
+        "worst s.toml --figure traffic --tries 64 --set expect.bytes_per_node_per_second=250",
+    );
+    assert_eq!(code, Some(1), "{errors}");
+    let written = read(at, "worst.toml");
+    for wanted in ["delivered_to_all_within", "from `serf-sim worst s.toml"] {
+        assert!(written.contains(wanted), "{written}");
+    }
+    assert_eq!(command(at, "run worst.toml").0, Some(1));
 }

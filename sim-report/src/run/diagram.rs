@@ -125,7 +125,7 @@ fn note(page: &Page<'_>, chain: &Chain) -> String {
         )
     });
     match Vec::from_iter(faults).join("; ") {
-        none if none.is_empty() => note + " No fault of the scenario touched these messages.",
+        none if none.is_empty() => note,
         faults => format!("{note} These faults touched the messages: {faults}."),
     }
 }

@@ -6,12 +6,13 @@ mod incidents;
 mod panels;
 mod story;
 mod timeline;
+mod volumes;
 mod zoom;
 
 use std::sync::LazyLock;
 
-use serf_sim::chronicle::{Chain, Chronicle};
-use serf_sim::scenario::model::Model;
+use serf_sim::chronicle::{Chain, Chronicle, Volumes};
+use serf_sim::scenario::model::{Model, Needs};
 use serf_sim::scenario::{Report, TAIL, Trial};
 
 use crate::beside::{Beside, caveats};
@@ -35,6 +36,10 @@ pub struct Page<'a> {
     pub beside: Option<&'a Beside>,
     /// The messages behind the failure.
     pub chain: Option<&'a Chain>,
+    /// What the failure needs.
+    pub needs: Option<&'a Needs>,
+    /// The traffic by kind.
+    pub volumes: Option<&'a Volumes>,
     /// Further figures in HTML, which follow the charts.
     pub sections: Vec<String>,
     /// Figures in HTML that come before the statistics.
@@ -70,6 +75,8 @@ impl<'a> Page<'a> {
             repeat,
             beside: None,
             chain: None,
+            needs: None,
+            volumes: None,
             sections: Vec::new(),
             lead: String::new(),
             zoom: None,
@@ -81,6 +88,7 @@ impl<'a> Page<'a> {
     pub fn html(&self) -> String {
         let body = [
             self.head(),
+            story::needs(self),
             self.chain
                 .map_or_else(String::new, |chain| diagram::messages(self, chain)),
             self.lead.clone(),
@@ -92,6 +100,7 @@ impl<'a> Page<'a> {
             self.times(),
             timeline::faults(self),
             panels::all(self),
+            volumes::all(self),
             heat::maps(self),
             self.sections.concat(),
             incidents::all(self),
@@ -162,7 +171,7 @@ impl<'a> Page<'a> {
         let mut missed = self.scenario.missed(self.report);
         missed.retain(|_| self.report.held());
         let missed = missed.iter().map(|it| format!("{it} did not happen"));
-        let mut remarks = Vec::from_iter(self.scenario.overrun().into_iter().chain(missed));
+        let mut remarks = Vec::from_iter(self.scenario.warnings().into_iter().chain(missed));
         remarks.extend(caveats(&self.scenario, self.report, self.beside));
         if self.withheld.any() {
             remarks

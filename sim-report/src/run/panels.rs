@@ -21,7 +21,7 @@ fn share(label: &str) -> Axis<'_> {
 }
 
 /// Returns an axis that starts at zero.
-fn values(label: &str) -> Axis<'_> {
+pub(super) fn values(label: &str) -> Axis<'_> {
     Axis {
         label,
         ..Axis::default()
@@ -83,7 +83,7 @@ pub(super) fn time_label(page: &Page<'_>) -> &'static str {
     }
 }
 
-fn time_axis<'a>(page: &Page<'_>) -> Axis<'a> {
+pub(super) fn time_axis<'a>(page: &Page<'_>) -> Axis<'a> {
     let mut axis = seconds(time_label(page), 0.0);
     (axis.low, axis.high) = page.span();
     axis

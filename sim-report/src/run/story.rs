@@ -4,6 +4,7 @@ use serf_sim::chronicle::Sample;
 use serf_sim::scenario::model::Fault;
 
 use super::Page;
+use crate::html::list;
 
 /// With more faults than this, their effects overlap, and only the charts can tell them apart.
 const MOST_FAULTS: usize = 4;
@@ -23,6 +24,26 @@ pub(super) fn sentences(page: &Page<'_>) -> Vec<String> {
         None => "The views did not agree again before the end.".to_owned(),
     });
     all
+}
+
+/// Renders the faults, the work and the settings that the failure needs.
+pub(super) fn needs(page: &Page<'_>) -> String {
+    let Some(needs) = page.needs else {
+        return String::new();
+    };
+    let faults = needs.faults.iter().map(|&nth| {
+        let fault = &page.scenario.faults[nth];
+        format!("fault.{nth}: {} at {}", fault.label(), fault.at)
+    });
+    let work = needs.work.iter().flatten().map(|&nth| {
+        let work = &page.scenario.work[nth];
+        format!("work.{nth}: {} every {}", work.kind(), work.every)
+    });
+    let settings = needs.settings.iter().flatten().cloned();
+    list(
+        "The failure needs",
+        &Vec::from_iter(faults.chain(work).chain(settings)),
+    )
 }
 
 fn course(page: &Page<'_>, fault: &Fault) -> String {

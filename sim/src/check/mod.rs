@@ -50,13 +50,14 @@ mod tests;
 #[cfg(doc)]
 use crate::world::World;
 
+pub(crate) use crate::world::record::{Ledger, Receipt, Sent, WorkKind};
 pub use crate::world::{
     Check, NetworkChange, Observation, Operation, Tally, Views, Wants, What, Wrong,
 };
 #[doc(hidden)]
 pub use crate::world::{NetworkChange as NetworkDeed, Operation as Deed};
 pub(crate) use account::{Account, Finding, Violation};
-pub(crate) use lasting::{Arrivals, Graph, Journey, Settles, WorkKind};
+pub(crate) use lasting::{Arrivals, Graph, Journey, Settles};
 pub use liveness::*;
 pub(crate) use obligations::{Book, Books, Claim, History, Pairs, Standing, Stated, Terms};
 pub use phase::settling_time;

@@ -349,7 +349,7 @@ impl Incidents {
             return (Excuse::Network, text);
         }
         match lossy(world) {
-            nothing if nothing.is_empty() => (Excuse::None, "no fault is known".to_owned()),
+            nothing if nothing.is_empty() => (Excuse::None, "no fault was in effect".to_owned()),
             lossy => (Excuse::Network, format!("the network is usable{lossy}")),
         }
     }

@@ -15,14 +15,17 @@ mod verdicts;
 mod views;
 
 #[cfg(feature = "internal")]
-use serf_core::{Event, Instant, MemberEvent, MemberEventKind};
+use std::time::Duration;
 
-use crate::hosts::State;
+use serf_core::Instant;
+
+use crate::rows::grown;
+use crate::world::record::Marking;
 use crate::world::{Check, NetworkChange, Observation, Tally, Wants, What, World};
 
 pub use absences::Forgotten;
 #[cfg(feature = "internal")]
-pub use chain::{Chain, Step};
+pub use chain::{Chain, KindVolume, Step, Volume, Volumes};
 pub use incidents::{Accusation, Excuse, Incident};
 #[doc(hidden)]
 pub use ripples::UpdateKind as News;
@@ -135,19 +138,9 @@ impl Chronicle {
             .collect()
     }
 
-    /// Records a detection time if the failed member is really down.
-    fn noticed(&mut self, seen: &Observation<'_>, change: &MemberEvent) {
-        let world = seen.world;
-        let member = world.index_of(change.member.name());
-        let subject = member.map(|member| &world.hosts[member]);
-        if let Some(subject) = subject.filter(|it| it.state == State::Down) {
-            let after = seen.at.since(subject.ended).as_millis() / 100;
-            let place = usize::try_from(after).unwrap_or(TENTHS).min(TENTHS - 1);
-            if self.noticed.len() <= place {
-                self.noticed.resize(place + 1, 0);
-            }
-            self.noticed[place] += 1;
-        }
+    fn add_detection(&mut self, after: Duration) {
+        let tenths = usize::try_from(after.as_millis() / 100).unwrap_or(TENTHS);
+        *grown(&mut self.noticed, tenths.min(TENTHS - 1)) += 1;
     }
 
     fn network(&mut self, at: Instant, operation: NetworkChange, cut: bool) {
@@ -176,21 +169,14 @@ impl Check for Chronicle {
     }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
-        let at = seen.at;
-        let node = seen.node;
-        let world = seen.world;
         self.verdicts.observe(seen);
         self.absences.observe(seen);
-        match seen.what {
-            What::Sent { ltime, name, .. } => self.spreads.sent(world, node, ltime, name),
-            What::Event(Event::User(event)) => {
-                self.spreads.delivered(at, node, event.ltime, &event.name);
-            }
-            What::Event(Event::Member(change)) if change.kind == MemberEventKind::Failed => {
-                self.noticed(seen, change);
-            }
-            What::Network(operation) => self.network(at, operation, world.network.is_cut()),
-            _ => {}
+        self.spreads.observe(seen);
+        if let Some(Marking::Detection { after, .. }) = seen.marking() {
+            self.add_detection(after);
+        }
+        if let What::Network(operation) = seen.what {
+            self.network(seen.at, operation, seen.world.network.is_cut());
         }
         Ok(())
     }

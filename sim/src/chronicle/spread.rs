@@ -1,8 +1,8 @@
 //! How user events spread.
 
-use serf_core::{Instant, LamportTime};
-
-use crate::world::World;
+use crate::node_set::NodeSet;
+use crate::world::Observation;
+use crate::world::record::{Content, Progress, WorkId};
 
 /// How one user event spread.
 #[derive(Debug, Clone)]
@@ -17,10 +17,9 @@ pub struct Spread {
     pub running: usize,
     /// The delivery latencies in seconds, in ascending order.
     pub told: Vec<f32>,
-    ltime: LamportTime,
-    sent: Instant,
-    /// A bitset of the nodes that delivered it.
-    nodes: Vec<u64>,
+    id: WorkId,
+    /// The nodes that delivered it.
+    nodes: NodeSet,
 }
 
 /// The maximum number of tracked events.
@@ -36,33 +35,31 @@ impl Spreads {
         &self.all
     }
 
-    pub(super) fn sent(&mut self, world: &World, by: usize, ltime: LamportTime, name: &str) {
-        if self.all.len() < EVENTS {
-            self.all.push(Spread {
-                at: super::seconds(world.now()),
-                by,
-                name: name.to_owned(),
-                running: world.running().count(),
-                told: Vec::new(),
-                ltime,
-                sent: world.now(),
-                nodes: vec![0; world.len().div_ceil(64)],
-            });
-        }
-    }
-
-    pub(super) fn delivered(&mut self, at: Instant, node: usize, ltime: LamportTime, name: &str) {
-        let mut known = self.all.iter_mut().rev();
-        let Some(spread) = known.find(|it| it.ltime == ltime && it.name == name) else {
-            return;
-        };
-        // Ignore a repeated delivery at a restarted node.
-        let Some(word) = spread.nodes.get_mut(node / 64) else {
-            return;
-        };
-        if *word >> (node % 64) & 1 == 0 {
-            *word |= 1 << (node % 64);
-            spread.told.push(at.since(spread.sent).as_secs_f32());
+    pub(super) fn observe(&mut self, seen: &Observation<'_>) {
+        for (id, item, progress) in seen.steps() {
+            match (progress, &item.content) {
+                (Progress::Offered, Content::Event(_)) if self.all.len() < EVENTS => {
+                    self.all.push(Spread {
+                        at: super::seconds(item.at),
+                        by: item.sender,
+                        name: item.name.clone(),
+                        running: seen.world.running().count(),
+                        told: Vec::new(),
+                        id,
+                        nodes: NodeSet::default(),
+                    });
+                }
+                (Progress::Reached(node), Content::Event(_)) => {
+                    // A node that has restarted can deliver it again.
+                    let is_new =
+                        |spread: &&mut Spread| spread.id == id && !spread.nodes.contains(node);
+                    if let Some(spread) = self.all.iter_mut().find(is_new) {
+                        spread.nodes.insert(node);
+                        spread.told.push(seen.at.since(item.at).as_secs_f32());
+                    }
+                }
+                _ => {}
+            }
         }
     }
 }

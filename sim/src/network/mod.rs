@@ -47,6 +47,7 @@ use medium::{Bursts, Replays, Uplinks};
 pub use medium::{Regions, Uplink};
 use places::Places;
 use stream::Streams;
+pub(crate) use transit::Queued;
 
 use crate::faults::FaultCounts;
 
@@ -85,6 +86,8 @@ pub(crate) struct Network {
     pub(crate) negligible_cuts: Vec<CutId>,
     pub(crate) negligible_routes: Vec<RouteId>,
     pub(crate) faults: FaultCounts,
+    /// How long the last datagram has to wait for bandwidth.
+    pub(crate) queued: Queued,
     pub(crate) streams: Streams,
     /// Whether streams repeat a handshake and a lone packet as soon as Linux does.
     pub(crate) has_linux_retries: bool,
@@ -128,6 +131,7 @@ impl Network {
             negligible_cuts: Vec::new(),
             negligible_routes: Vec::new(),
             faults: FaultCounts::default(),
+            queued: Queued::default(),
             streams: Streams::default(),
             has_linux_retries: false,
             has_subnets: false,
@@ -322,6 +326,8 @@ impl Network {
     }
 
     fn changed(&mut self) {
+        // The fast path has no queues, and does not say so for each datagram.
+        self.queued = Queued::default();
         let same_for_all = self.links.are_alike()
             && self.cuts.is_empty()
             && self.regions.is_none()

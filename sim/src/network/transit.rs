@@ -8,6 +8,14 @@ use super::medium::Old;
 use super::{Network, Ratio, Traffic};
 use crate::rng::Draws;
 
+/// The time that a datagram spends in each queue of its path.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Queued {
+    pub(crate) uplink: u64,
+    pub(crate) interface: u64,
+    pub(crate) shared: u64,
+}
+
 impl Network {
     /// The fast path of [`datagram`](Self::datagram). Returns `None` if a fault is possible.
     #[inline]
@@ -50,6 +58,11 @@ impl Network {
                 .send((from, to), Traffic::Datagrams, payload.len(), now, faults);
         let Some(shared) = shared else {
             return [None, None];
+        };
+        self.queued = Queued {
+            uplink: wait,
+            interface: sending,
+            shared,
         };
         // The queues of a path send at the same time, so the slowest decides.
         let queued = wait.max(sending).max(shared);

@@ -2,7 +2,7 @@
 //!
 //! They may change in any release; users hold a [`Trial`](super::Trial).
 
-pub use super::cause::{Branch, Inevitability, Rate};
+pub use super::cause::{Branch, Inevitability, Needs, Rate};
 pub use super::draw::services::{FaultKind, MOST_STOPPED};
 pub use super::format::fault::recurrence::Recurrence;
 pub use super::format::fault::{AtCall, Fault, Firewall, Starve, WallClock};

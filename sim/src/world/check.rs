@@ -92,6 +92,10 @@ impl Checks {
         !self.subscribers[Wants::TRANSIT.number()].is_empty()
     }
 
+    pub(crate) fn follow_work(&self) -> bool {
+        !self.subscribers[Wants::OTHER_WORK.number()].is_empty()
+    }
+
     fn list_subscribers(&mut self) {
         self.subscribers = Default::default();
         for (index, (_, wants)) in self.all.iter().enumerate() {

@@ -7,6 +7,7 @@
 //! - `paused`: the commands for a paused node
 //! - `inspect`, `facts`, `truth`: read-only access, for users and for the checks
 //! - `check`, `observation`, `views`: the trait of a check, what it observes, and the judged views
+//! - `record`: the work and the failures of a run, which the checks read
 //! - `excuses`: the one function that releases a node from an obligation, and counts that
 //! - `observers`, `failure`: the checks and event log of one world, and the error type
 //! - `hosting`, `grace`: the interface for applications on the nodes; their time to stop
@@ -28,6 +29,7 @@ mod operations;
 #[cfg(feature = "internal")]
 mod own_sockets;
 mod paused;
+pub(crate) mod record;
 mod running;
 mod setup;
 #[cfg(feature = "internal")]
@@ -35,7 +37,7 @@ mod traps;
 mod truth;
 mod views;
 
-use serf_core::{Instant, Params};
+use serf_core::{Event, Instant, Params};
 
 pub(crate) use check::Checks;
 pub use check::{Check, Tally};
@@ -50,6 +52,7 @@ use observation::Subject;
 pub use observation::{NetworkChange, Observation, Operation, Wants, What};
 pub use observers::Logged;
 use observers::Observers;
+use record::Record;
 pub(crate) use truth::Truth;
 pub use views::{Views, Wrong};
 
@@ -76,6 +79,7 @@ pub struct World {
     pub(crate) hosts: Hosts,
     pub(crate) directory: Directory,
     observers: Observers,
+    pub(crate) record: Record,
     hosting: Hosting,
     grace: Grace,
     excuses: Excuses,
@@ -99,6 +103,7 @@ impl World {
             hosts: Hosts::new(),
             directory: Directory::default(),
             observers: Observers::new(checks),
+            record: Record::default(),
             hosting: Hosting::new(),
             grace: Grace::default(),
             excuses: Excuses::default(),
@@ -154,18 +159,32 @@ impl World {
 
     #[inline(always)]
     pub(crate) fn observe(&mut self, node: usize, what: What<'_>) {
-        if self.observers.want(&what) {
-            self.report(node, what);
+        if !self.observers.want(&what) {
+            return;
+        }
+        // The kind is a constant at most call sites. The first two are the most frequent, and concern no work.
+        match what {
+            What::Datagram { .. } | What::Waits { .. } => self.report(node, what),
+            What::Event(event) => self.report_event(node, event),
+            _ => self.record_and_report(node, what),
+        }
+    }
+
+    #[inline]
+    fn report_event(&mut self, node: usize, event: &Event) {
+        self.observers.log(self.engine.now(), node, event);
+        self.observers.subject = Subject::of(event, self);
+        if self.observers.subject.is_some() {
+            self.report(node, What::Event(event));
+            self.observers.subject = None;
+        } else {
+            self.record_and_report(node, What::Event(event));
         }
     }
 
     #[inline(never)]
     fn report(&mut self, node: usize, what: What<'_>) {
         let at = self.now();
-        if let What::Event(event) = what {
-            self.observers.log(at, node, event);
-            self.observers.subject = Subject::of(event, self);
-        }
         self.run_checks(|checks, world| {
             checks.observe(&Observation {
                 at,
@@ -174,7 +193,6 @@ impl World {
                 world,
             })
         });
-        self.observers.subject = None;
     }
 
     fn sample(&mut self) {

@@ -302,10 +302,21 @@ impl Wants {
     /// [`What::Arrived`], [`What::Dialled`] and [`What::Due`].
     pub const TRANSIT: Self = Self(1024);
     /// Everything but [`TRANSIT`](Self::TRANSIT).
-    pub const ALL: Self = Self(((1 << Self::KINDS) - 1) & !Self::TRANSIT.0);
+    pub const ALL: Self = Self(Self::TRANSIT.0 - 1);
+    /// No observation. It makes the world's record keep queries, writes and messages, besides events.
+    pub(super) const OTHER_WORK: Self = Self(2048);
+    /// All work in the world's record, and the observations that add to it.
+    pub(crate) const WORK: Self = Self(
+        Self::OTHER_WORK.0
+            | Self::STARTED.0
+            | Self::SENT.0
+            | Self::QUERIES.0
+            | Self::OTHER_EVENTS.0
+            | Self::OPERATIONS.0,
+    );
 
     /// The number of kinds, each of which has one bit.
-    pub(super) const KINDS: usize = 11;
+    pub(super) const KINDS: usize = 12;
 
     /// Returns the number of a single kind.
     #[inline]

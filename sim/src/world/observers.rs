@@ -70,6 +70,10 @@ impl Observers {
         self.checks.as_ref().is_some_and(|it| it.want(what)) || self.log.is_some()
     }
 
+    pub(super) fn follow_work(&self) -> bool {
+        self.checks.as_deref().is_some_and(Checks::follow_work)
+    }
+
     pub(super) fn next_sample(&self) -> Instant {
         self.next_sample
     }

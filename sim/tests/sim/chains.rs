@@ -154,3 +154,71 @@ fn a_copy_is_dropped_only_if_the_receiver_lacks_the_key_that_was_used() {
         assert_eq!(text.contains("lacks the key"), is_dropped, "{text}");
     }
 }
+
+#[test]
+fn a_chain_has_no_packet_of_another_senders_like_event() {
+    for (payload, other, config) in [
+        (20, 30, ""),
+        (20, 20, ""),
+        (20, 30, "config.wires = 'memberlist'"),
+        (3000, 3000, "config.user_event_size_limit = 4000"),
+    ] {
+        let (chain, text) = explained(4, &format!(
+            "{config}
+             fault = [{{ at = '4s', for = '10s', link = {{ side = 0, latency = '2s' }} }}]
+             work = [
+                 {{ from = '5s', until = '6s', every = '1m', event = {{ nodes = 0, payload = {payload} }} }},
+                 {{ from = '5s', until = '6s', every = '1m', event = {{ nodes = 1, payload = {other} }} }},
+             ]
+             expect.delivered_to_all_within = '1s'"
+        ));
+        assert!(chain.title.contains("from node-0"), "{text}");
+        let mut early = chain
+            .steps
+            .iter()
+            .filter(|step| step.to.is_some() && step.at < 7.0);
+        assert!(early.all(|step| step.node == 0), "{text}");
+    }
+}
+
+#[test]
+fn a_chain_names_the_queue_or_the_timer_that_a_message_waited_for() {
+    let burst = "work = [{ from = '20s', until = '21s', every = '1m', burst = 60, event = { nodes = 0, payload = 400 } }]
+        expect.delivered_to_all_within = '100ms'";
+    for (keys, work, wanted) in [
+        (
+            "hosts.bytes_per_second = 20000",
+            burst,
+            "ms in the queue of the sender's network interface",
+        ),
+        (
+            "fault = [{ narrow = { nodes = 0, bytes_per_second = 20000, queue = 100000 } }]",
+            burst,
+            "ms in the queue of the sender's narrow uplink",
+        ),
+        (
+            "fault = [{ link = { side = 0, bytes_per_second = 20000 } }]",
+            burst,
+            "ms in the queue of a shared link",
+        ),
+        (
+            "network.latency = '80ms'",
+            burst,
+            "ms for an ack to open the link's send window",
+        ),
+        (
+            "hosts.per_input = '40ms'",
+            EVENTS,
+            "ms in its receive queue",
+        ),
+        ("config.gossip_burst = 0", EVENTS, "ms for the gossip timer"),
+        (
+            "fault = [{ at = '20s', for = '1ms', link = { side = 0, loss = 0.999 } }]",
+            EVENTS,
+            "ms for the retransmission timer",
+        ),
+    ] {
+        let (_, text) = explained(2, &format!("{keys}\n{work}"));
+        assert!(text.contains(wanted), "{keys}\n{text}");
+    }
+}

@@ -51,7 +51,7 @@ const FAULTS: [&str; 6] = [
 ];
 
 /// The whole seconds are deliberate: work is sent then, and the checks take their samples.
-const NEGLIGIBLE: [&str; 10] = [
+pub(crate) const NEGLIGIBLE: [&str; 10] = [
     "{ slow = { nodes = 'all', per_input = '1us' } }",
     "{ at = '22s', for = '40s', slow = { nodes = '3..', per_input = '1us' } }",
     "{ for = '70s', stutter = { nodes = 'all', stops = '1ms', runs = '999ms' } }",
@@ -86,7 +86,7 @@ enum Verdict {
     Violated,
 }
 
-fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
+pub(crate) fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
     choices[rng.next_u32() as usize % choices.len()]
 }
 
@@ -196,7 +196,7 @@ fn assert_varied(seen: &BTreeSet<(&str, Verdict)>) {
     clippy::disallowed_methods,
     reason = "the number of seeds changes no run"
 )]
-fn seeds(usual: u64) -> std::ops::Range<u64> {
+pub(crate) fn seeds(usual: u64) -> std::ops::Range<u64> {
     0..std::env::var("SERF_PROPERTY_SEEDS").map_or(usual, |count| count.parse().unwrap())
 }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Side};
 
-use super::arrivals::{Arrivals, Journey, WorkKind};
+use super::arrivals::{Arrivals, Journey};
 use super::graph::{Graph, Relation};
 use super::steady::Steady;
-use crate::check::{Check, Observation, Operation, Tally, Verdict, Violation, What};
+use crate::check::{Check, Observation, Operation, Tally, Verdict, Violation, What, WorkKind};
 use crate::world::{Duty, Excuse, Symptom, World};
 
 /// The probe intervals within which work must arrive.
@@ -244,10 +244,10 @@ impl Settles {
             && (!journey.is_open() || journey.sent + deadline < world.now())
         {
             if journey.is_open() || journey.longest > deadline {
-                if let Some(symptom) = journey.symptom() {
+                if let Some(symptom) = journey.symptom(world) {
                     world.note_symptom(symptom);
                 }
-                return Err(describe_late(journey, deadline));
+                return Err(describe_late(world, journey, deadline));
             }
             self.position += 1;
             self.judged += 1;
@@ -321,7 +321,7 @@ fn judge_change(seen: &Observation<'_>, change: &MemberEvent, graph: &Graph) -> 
     bail!("views still change: node {observer} marks {name} as {status}")
 }
 
-fn describe_late(journey: &Journey, deadline: Duration) -> String {
+fn describe_late(world: &World, journey: &Journey, deadline: Duration) -> String {
     let (work, lack) = match journey.kind {
         WorkKind::Event => ("an event", "has not reached"),
         WorkKind::Query => ("a query", "has not reached"),
@@ -333,7 +333,7 @@ fn describe_late(journey: &Journey, deadline: Duration) -> String {
         sender, longest, ..
     } = journey;
     match journey.waiting.iter().next() {
-        _ if journey.was_refused() => {
+        _ if world.record[journey.id].was_refused() => {
             format!("node {sender} refused {work}. `expect.allow_refusals = true` accepts that")
         }
         Some(node) => format!(
@@ -346,7 +346,7 @@ fn describe_late(journey: &Journey, deadline: Duration) -> String {
 }
 
 impl Check for Settles {
-    describe! { Self::NAME, MEMBER_EVENTS | OTHER_EVENTS | SENT | QUERIES | OPERATIONS | STARTED }
+    describe! { Self::NAME, WORK | MEMBER_EVENTS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         if self.violation.is_some() {

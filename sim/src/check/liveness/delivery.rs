@@ -30,6 +30,7 @@ use crate::world::{Duty, Excuse, World};
 #[derive(Debug, Clone, Default)]
 pub struct Delivery {
     within: Option<Duration>,
+    /// Its own, because a caller can give this check observations that the world's record lacks.
     ledger: Ledger,
     catch_up: CatchUp,
     /// Events before their deadline, oldest first, and whether the sender's clock was current.
@@ -227,7 +228,7 @@ impl Check for Delivery {
                 payload,
             } => {
                 let clock_current = Some(ltime) > self.spread_time(seen.at);
-                if let Some(id) = self.ledger.send(seen, ltime, name, payload) {
+                if let (id, true) = self.ledger.send(seen, ltime, name, payload) {
                     self.deadlines.push_back((id, clock_current));
                     self.open.push(id);
                 }

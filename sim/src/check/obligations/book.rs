@@ -1,15 +1,14 @@
 //! Follows all work of one kind to its deadline, and keeps the account of it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::{Answer, Event, Instant, Name, StateScope};
+use serf_core::Instant;
 
-use super::work::{Key, Work};
+use super::work::Work;
 use super::{Claim, Standing, Terms};
-use crate::check::lasting::writes::{Owner, Writes};
-use crate::check::{Account, Observation, What, WorkKind};
+use crate::check::{Account, Observation};
+use crate::world::record::{Content, Item, Progress, WorkId, WorkKind};
 use crate::world::{Duty, Excuse, World};
 
 /// What judging needs.
@@ -26,19 +25,17 @@ pub(crate) struct Book {
     bound: Duration,
     /// What its obligations count as, unless it only measures.
     duty: Option<Duty>,
-    /// The work that some node owes, by serial number. That is also the order of the deadlines.
-    open: BTreeMap<u64, Work>,
-    by_key: BTreeSet<(Key, u64)>,
-    writes: Writes,
-    /// The deadline, the serial number and the node of the violation in the account.
-    first_missed: Option<(Instant, u64, usize)>,
+    /// The work that some node owes. The order of the ids is also that of the deadlines.
+    open: BTreeMap<WorkId, Work>,
+    /// The deadline, the work and the node of the violation in the account.
+    first_missed: Option<(Instant, WorkId, usize)>,
     /// The pieces that were accepted.
     pub(crate) sent: u64,
     pub(crate) account: Account,
     /// How long each piece took that was met.
     pub(crate) latencies: Vec<Duration>,
     /// The pieces that a node missed, and how many nodes did so in total.
-    pub(crate) missed: u64,
+    pub(crate) missed: Vec<WorkId>,
     pub(crate) missed_at_nodes: u64,
     /// The pieces that no peer owed, as those of an isolated sender.
     pub(crate) exempt: u64,
@@ -46,9 +43,7 @@ pub(crate) struct Book {
     pub(crate) excused: u64,
     /// The pieces that were given to a paused node.
     pub(crate) dropped: u64,
-    pub(crate) refused: u64,
-    /// When and why work was first refused.
-    pub(crate) first_refusal: Option<(Instant, String)>,
+    pub(crate) refused: Vec<WorkId>,
 }
 
 impl Book {
@@ -58,241 +53,120 @@ impl Book {
             bound,
             duty,
             open: BTreeMap::new(),
-            by_key: BTreeSet::new(),
-            writes: Writes::default(),
             first_missed: None,
             sent: 0,
             account: Account::default(),
             latencies: Vec::new(),
-            missed: 0,
+            missed: Vec::new(),
             missed_at_nodes: 0,
             exempt: 0,
             excused: 0,
             dropped: 0,
-            refused: 0,
-            first_refusal: None,
+            refused: Vec::new(),
         }
     }
 
-    pub(super) fn observe(&mut self, seen: &Observation<'_>, terms: &dyn Terms) -> Option<()> {
+    pub(super) fn observe(&mut self, seen: &Observation<'_>, terms: &dyn Terms) {
         let world = seen.world;
         let scene = Scene { world, terms };
-        let index = |name: &Name| world.index_of(name);
-        match (self.kind, seen.what) {
-            (
-                _,
-                What::Unsent {
-                    operation,
-                    to,
-                    error,
-                },
-            ) if WorkKind::of(operation) == Some(self.kind) => {
-                self.refuse(seen, to, error, terms);
+        let kind = self.kind;
+        for (id, item, progress) in seen.steps().filter(|(_, item, _)| item.kind() == kind) {
+            match progress {
+                Progress::Offered => self.add(scene, id, item),
+                Progress::Reached(_) if kind == WorkKind::Response => {}
+                Progress::Reached(node) | Progress::Answered(node) => self.meet(scene, id, node),
+                Progress::Acknowledged(node) => self.acknowledge(scene, id, node),
             }
-            (_, What::Dropped(operation)) if WorkKind::of(operation) == Some(self.kind) => {
+        }
+    }
+
+    fn add(&mut self, scene: Scene<'_>, id: WorkId, item: &Item) {
+        match item.content {
+            Content::Refused(..) if scene.terms.is_named(item.sender) => {}
+            Content::Refused(..) => self.refused.push(id),
+            Content::Dropped(_) => {
                 self.dropped += 1;
-                self.excuses(world, Some(Excuse::Unresponsive));
+                self.excuses(scene.world, Some(Excuse::Unresponsive));
             }
-            (WorkKind::Event, What::Sent { ltime, name, .. }) => {
-                self.add(Work::new(seen, Key::Event(ltime), name, |_| true));
-            }
-            (WorkKind::Event, What::Event(Event::User(event))) => {
-                // Gossip names no sender, and merges equal events.
-                let sender = event.from.as_ref().and_then(index);
-                self.arrive(scene, Key::Event(event.ltime), seen.node, &|work, _| {
-                    work.name == *event.name && sender.is_none_or(|node| node == work.origin)
-                });
-            }
-            (WorkKind::Response, What::Asked { query, name }) if world.hosts.answering => {
-                self.add(Work::new(seen, Key::Query(query), name, |_| true));
-            }
-            (WorkKind::Response, What::Addressed { query, params }) => {
-                let serial = self.first(Key::Query(query))?;
-                self.open.get_mut(&serial)?.address(world, params);
-            }
-            (WorkKind::Response, What::Answered { query, answer }) => match answer {
-                Answer::Ack { from } => {
-                    let serial = self.first(Key::Query(query))?;
-                    self.acknowledge(scene, serial, index(from)?);
-                }
-                Answer::Response { from, .. } => {
-                    self.arrive(scene, Key::Query(query), index(from)?, &|_, _| true);
-                }
-                _ => {}
-            },
-            (WorkKind::Write, What::Wrote { scope, batch })
-                if world.uses_native_wire(seen.node) =>
-            {
-                let owner = (scope != StateScope::Cluster).then_some(seen.node);
-                for (key, value, ttl) in batch.iter() {
-                    if value.is_none() {
-                        self.on_deletion(owner, key, seen.at);
-                    }
-                    let write = self.writes.add(seen.node, owner, key, value);
-                    let lacks = |node| {
-                        let is_peer = node != seen.node && world.uses_native_wire(node);
-                        is_peer && !self.writes.is_visible(&write, node, world)
-                    };
-                    let work = Work::new(seen, Key::Write(owner), key, lacks);
-                    self.add(Work {
-                        write: Some(write),
-                        obsolete_at: ttl.map(|ttl| seen.at + ttl),
-                        ..work
-                    });
-                }
-            }
-            (WorkKind::Write, What::Wrote { .. }) => {
-                self.refuse(seen, None, &"its wire format cannot carry a write", terms);
-            }
-            (WorkKind::Write, What::Event(Event::StateChanged { member })) => {
-                self.on_state(scene, Some(index(member)?), seen.node);
-            }
-            (WorkKind::Write, What::Event(Event::ClusterStateChanged)) => {
-                self.on_state(scene, None, seen.node);
-            }
-            (WorkKind::Message, What::MessageSent { id, to, .. }) => {
-                let receiver = index(&Name::new(to).ok()?).filter(|&node| node != seen.node)?;
-                let key = Key::Message(seen.node, id);
-                self.add(Work::new(seen, key, "", |node| node == receiver));
-            }
-            (WorkKind::Message, What::MessageEnded { id, result: Ok(()) }) => {
-                let key = Key::Message(seen.node, id);
-                // An earlier process may have used the same number.
-                let serial = *self.serials(key).last()?;
-                let work = &self.open[&serial];
-                let (receiver, at) = (work.waiting.iter().next()?, work.at);
-                self.arrive(scene, key, receiver, &|work, _| work.at == at);
-            }
-            _ => {}
-        }
-        Some(())
-    }
-
-    fn refuse(
-        &mut self,
-        seen: &Observation<'_>,
-        to: Option<usize>,
-        error: &dyn Display,
-        terms: &dyn Terms,
-    ) {
-        let is_other_member = |node: usize| node != seen.node && seen.world.hosts[node].is_up();
-        let has_receiver = self.kind != WorkKind::Message || to.is_some_and(is_other_member);
-        if has_receiver && !terms.is_named(seen.node) {
-            self.refused += 1;
-            let describe = || (seen.at, format!("node {} refused it: {error}", seen.node));
-            self.first_refusal.get_or_insert_with(describe);
-        }
-    }
-
-    fn add(&mut self, work: Work) {
-        self.sent += 1;
-        self.by_key.insert((work.key, self.sent));
-        self.open.insert(self.sent, work);
-    }
-
-    fn serials(&self, key: Key) -> Vec<u64> {
-        let entries = self.by_key.range((key, 0)..=(key, u64::MAX));
-        entries.map(|&(_, serial)| serial).collect()
-    }
-
-    fn first(&self, key: Key) -> Option<u64> {
-        self.serials(key).first().copied()
-    }
-
-    /// Handles a change of a node's copy of some keys.
-    fn on_state(&mut self, scene: Scene<'_>, owner: Owner, node: usize) {
-        self.arrive(scene, Key::Write(owner), node, &|work, writes| {
-            let write = work.write.as_ref();
-            write.is_some_and(|write| writes.is_visible(write, node, scene.world))
-        });
-    }
-
-    /// Records that the open writes of a key are obsolete from now on.
-    fn on_deletion(&mut self, owner: Owner, key: &str, now: Instant) {
-        for serial in self.serials(Key::Write(owner)) {
-            if let Some(work) = self.open.get_mut(&serial)
-                && work.name == key
-            {
-                work.obsolete_at = Some(work.obsolete_at.map_or(now, |at| at.min(now)));
+            Content::Query { .. } if !scene.world.hosts.answering => {}
+            _ => {
+                self.sent += 1;
+                self.open.insert(id, Work::new(scene.world, item));
             }
         }
     }
 
     /// Releases the nodes for which a write has become obsolete without a change of their copy, as by a deletion.
     /// Those whose deadline had passed by then have missed it.
-    fn drop_if_obsolete(&mut self, scene: Scene<'_>, serial: u64) -> Option<()> {
+    fn drop_if_obsolete(&mut self, scene: Scene<'_>, id: WorkId) {
         let Scene { world, terms } = scene;
-        let work = self.open.get(&serial)?;
-        let write = work.write.as_ref()?;
-        let obsolete_at = work.obsolete_at.filter(|&at| at <= world.now());
+        let obsolete_at = world.record.obsolete_at(id).filter(|&at| at <= world.now());
         let was_overdue = |node| {
             obsolete_at.is_some_and(|at| {
-                let standing = terms.standing(world, self.claim(work, node));
+                let standing = terms.standing(world, self.claim(&world.record[id], node));
                 matches!(standing, Standing::Due(due) if due < at)
             })
         };
-        let owes = |&node: &usize| !self.writes.is_visible(write, node, world) || was_overdue(node);
-        let waiting = work.waiting.iter().filter(owes).collect();
-        self.open.get_mut(&serial)?.waiting = waiting;
-        Some(())
+        let owes = |&node: &usize| !world.shows_write(id, node) || was_overdue(node);
+        let waiting = self.open[&id].waiting.iter().filter(owes).collect();
+        self.open
+            .entry(id)
+            .and_modify(|work| work.waiting = waiting);
     }
 
-    fn claim(&self, work: &Work, node: usize) -> Claim {
+    fn claim(&self, item: &Item, node: usize) -> Claim {
         Claim {
             kind: self.kind,
-            origin: work.origin,
+            origin: item.sender,
             node,
-            since: work.at,
+            since: item.at,
             bound: self.bound,
         }
     }
 
-    /// Records that a node has the work with this key that `matches` selects.
-    fn arrive(
-        &mut self,
-        scene: Scene<'_>,
-        key: Key,
-        node: usize,
-        matches: &dyn Fn(&Work, &Writes) -> bool,
-    ) {
-        for serial in self.serials(key) {
-            let work = &self.open[&serial];
-            if work.waiting.contains(node) && matches(work, &self.writes) {
-                self.meet(scene, serial, node);
-            }
-        }
-    }
-
     /// Records an arrival, which may be late.
-    fn meet(&mut self, scene: Scene<'_>, serial: u64, node: usize) {
-        self.judge_if_late(scene, serial, node);
-        if let Some(work) = self.open.get_mut(&serial)
+    fn meet(&mut self, scene: Scene<'_>, id: WorkId, node: usize) {
+        if !self
+            .open
+            .get(&id)
+            .is_some_and(|work| work.waiting.contains(node))
+        {
+            return;
+        }
+        self.judge_if_late(scene, id, node);
+        if let Some(work) = self.open.get_mut(&id)
             && work.waiting.contains(node)
         {
             work.waiting.remove(node);
             work.done += 1;
             work.last = scene.world.now();
-            work.is_tested |= node != work.origin;
+            work.is_tested |= node != scene.world.record[id].sender;
             self.excuses(scene.world, None);
         }
-        self.close_if_settled(serial);
+        self.close_if_settled(scene.world, id);
     }
 
-    fn acknowledge(&mut self, scene: Scene<'_>, serial: u64, node: usize) -> Option<()> {
-        self.open
-            .get(&serial)?
-            .unacked
-            .contains(node)
-            .then_some(())?;
-        self.judge_if_late(scene, serial, node);
-        self.open.get_mut(&serial)?.unacked.remove(node);
-        self.close_if_settled(serial);
-        Some(())
+    fn acknowledge(&mut self, scene: Scene<'_>, id: WorkId, node: usize) {
+        if self
+            .open
+            .get(&id)
+            .is_some_and(|work| work.unacked.contains(node))
+        {
+            self.judge_if_late(scene, id, node);
+            self.open
+                .entry(id)
+                .and_modify(|work| work.unacked.remove(node));
+            self.close_if_settled(scene.world, id);
+        }
     }
 
-    fn judge_if_late(&mut self, scene: Scene<'_>, serial: u64, node: usize) {
-        if self.open[&serial].at + self.bound < scene.world.now() {
-            self.judge_node(scene, serial, node, false);
+    fn is_late(&self, world: &World, id: WorkId) -> bool {
+        world.record[id].at + self.bound < world.now()
+    }
+
+    fn judge_if_late(&mut self, scene: Scene<'_>, id: WorkId, node: usize) {
+        if self.is_late(scene.world, id) {
+            self.judge_node(scene, id, node, false);
         }
     }
 
@@ -301,20 +175,19 @@ impl Book {
             .map_or(excuse.is_some(), |duty| world.excuses(duty, excuse))
     }
 
-    fn close_if_settled(&mut self, serial: u64) {
-        if self.open.get(&serial).is_some_and(Work::is_open) {
+    fn close_if_settled(&mut self, world: &World, id: WorkId) {
+        if self.open.get(&id).is_some_and(Work::is_open) {
             return;
         }
-        let Some(work) = self.open.remove(&serial) else {
+        let Some(work) = self.open.remove(&id) else {
             return;
         };
-        self.by_key.remove(&(work.key, serial));
         if work.is_missed {
-            self.missed += 1;
+            self.missed.push(id);
         } else if work.is_tested {
             self.account.met += 1;
             self.excused += u64::from(work.is_excused);
-            self.latencies.push(work.last.since(work.at));
+            self.latencies.push(work.last.since(world.record[id].at));
         } else {
             self.exempt += 1;
         }
@@ -322,29 +195,25 @@ impl Book {
 
     /// Judges the work that is past its bound or, once the run has ended, all work.
     pub(super) fn judge(&mut self, world: &World, terms: &dyn Terms, has_ended: bool) {
-        let now = world.now();
-        let is_late = |(_, work): &(&u64, &Work)| has_ended || work.at + self.bound < now;
-        let late = Vec::from_iter(
-            self.open
-                .iter()
-                .take_while(is_late)
-                .map(|(&serial, _)| serial),
-        );
+        let ids = self.open.keys().copied();
+        let late = Vec::from_iter(ids.take_while(|&id| has_ended || self.is_late(world, id)));
         let scene = Scene { world, terms };
-        for serial in late {
-            self.drop_if_obsolete(scene, serial);
-            for node in self.open[&serial].owing() {
-                self.judge_node(scene, serial, node, has_ended);
+        for id in late {
+            if self.kind == WorkKind::Write {
+                self.drop_if_obsolete(scene, id);
             }
-            self.close_if_settled(serial);
+            for node in self.open[&id].owing() {
+                self.judge_node(scene, id, node, has_ended);
+            }
+            self.close_if_settled(world, id);
         }
     }
 
-    fn judge_node(&mut self, scene: Scene<'_>, serial: u64, node: usize, has_ended: bool) {
+    fn judge_node(&mut self, scene: Scene<'_>, id: WorkId, node: usize, has_ended: bool) {
         let Scene { world, terms } = scene;
         let now = world.now();
-        let work = &self.open[&serial];
-        let (excuse, due) = match terms.standing(world, self.claim(work, node)) {
+        let (work, item) = (&self.open[&id], &world.record[id]);
+        let (excuse, due) = match terms.standing(world, self.claim(item, node)) {
             Standing::Excused(excuse) => (Some(excuse), now),
             _ if work.rejoining.contains(node) => (Some(Excuse::Rejoining), now),
             Standing::Postponed(excuse) if has_ended => (Some(excuse), now),
@@ -358,17 +227,18 @@ impl Book {
             let is_first = due <= now
                 && self
                     .first_missed
-                    .is_none_or(|first| (due, serial, node) < first);
+                    .is_none_or(|first| (due, id, node) < first);
             if is_first {
-                self.first_missed = Some((due, serial, node));
+                self.first_missed = Some((due, id, node));
                 self.account.violation = None;
             }
             if self.account.would_keep(due, now) {
-                let (found, symptom) = work.unmet_by(node, due.min(now).since(work.at));
-                self.account.add_unmet(due, now, found, symptom);
+                let found = work.unmet_by(item, node, due.min(now).since(item.at));
+                self.account
+                    .add_unmet(due, now, found, item.missing_at(node));
             }
         }
-        if let Some(work) = self.open.get_mut(&serial) {
+        if let Some(work) = self.open.get_mut(&id) {
             work.release(node);
             work.is_excused |= is_excused;
             work.is_missed |= !is_excused;

@@ -4,7 +4,7 @@ use super::{Book, Terms};
 use crate::check::{Observation, What, WorkKind};
 use crate::world::World;
 
-/// Books with common terms. Its owner subscribes to `SENT`, `QUERIES`, `OTHER_EVENTS` and `OPERATIONS`.
+/// Books with common terms. Its owner subscribes to `WORK`.
 #[derive(Debug, Clone)]
 pub(crate) struct Books<T> {
     pub(crate) terms: T,

@@ -1,6 +1,6 @@
 //! Holds each event, query, write and direct message to a deadline at each node.
 //!
-//! - `work`, `book`, `books`: one piece of work; all work of one kind, and the account of it; several kinds
+//! - `work`, `book`, `books`: the nodes that owe one piece of work; all work of one kind, and the account of it; several kinds
 //! - `history`, `keys`: past states of the network and of the keyrings, from which outages are measured
 //! - `stated`: the terms of a deadline that a scenario states
 //! - `health`, `pairs`: the terms between healthy nodes with a good path, and the check of such pairs

@@ -210,7 +210,7 @@ impl Pairs {
 }
 
 impl Check for Pairs {
-    describe! { Self::NAME, SENT | QUERIES | MEMBER_EVENTS | OTHER_EVENTS | OPERATIONS }
+    describe! { Self::NAME, WORK | MEMBER_EVENTS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         self.work.observe(seen);

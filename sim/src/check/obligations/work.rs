@@ -1,34 +1,15 @@
-//! One event, query, write or direct message, and the nodes that still owe it.
+//! The nodes that still owe one event, query, write or direct message.
 
 use std::time::Duration;
 
-use serf_core::{CommandId, Instant, LamportTime, QueryKey, QueryParams};
+use serf_core::{Instant, LamportTime};
 
-use crate::check::Observation;
-use crate::check::lasting::filters::addressed;
-use crate::check::lasting::writes::{Owner, Write};
 use crate::node_set::NodeSet;
-use crate::world::{Symptom, World};
-
-/// What identifies work when it arrives. Several pieces can have the same.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Key {
-    Event(LamportTime),
-    Query(QueryKey),
-    Write(Owner),
-    Message(usize, CommandId),
-}
+use crate::world::World;
+use crate::world::record::{Content, Item};
 
 #[derive(Debug, Clone)]
 pub(super) struct Work {
-    pub(super) key: Key,
-    pub(super) at: Instant,
-    pub(super) origin: usize,
-    /// The name of an event or a query, or the key of a write.
-    pub(super) name: String,
-    pub(super) write: Option<Write>,
-    /// When a write expires, or when its key was first deleted after it.
-    pub(super) obsolete_at: Option<Instant>,
     /// The nodes that have yet to get it, or whose response has yet to arrive.
     pub(super) waiting: NodeSet,
     /// The nodes whose ack has yet to arrive.
@@ -47,44 +28,31 @@ pub(super) struct Work {
 }
 
 impl Work {
-    /// Creates work that the observed node has just sent, for the members of its cluster that `is_for` selects.
-    pub(super) fn new(
-        seen: &Observation<'_>,
-        key: Key,
-        name: &str,
-        is_for: impl Fn(usize) -> bool,
-    ) -> Self {
-        let (world, origin) = (seen.world, seen.node);
-        let is_member = |node: usize| world.hosts[node].is_up() && world.is_together(origin, node);
-        let waiting: NodeSet = (0..world.len())
-            .filter(|&node| is_member(node) && is_for(node))
-            .collect();
-        let is_rejoining = |&node: &usize| world.are_rejoining(origin, node);
-        Self {
-            key,
-            at: seen.at,
-            origin,
-            name: name.to_owned(),
-            write: None,
-            obsolete_at: None,
-            rejoining: waiting.iter().filter(is_rejoining).collect(),
-            waiting,
+    /// Creates the obligations for an item that has just been sent.
+    pub(super) fn new(world: &World, item: &Item) -> Self {
+        let is_rejoining = |&node: &usize| world.are_rejoining(item.sender, node);
+        let mut work = Self {
+            waiting: item.audience.clone(),
             unacked: NodeSet::default(),
+            rejoining: item.audience.iter().filter(is_rejoining).collect(),
             done: 0,
-            last: seen.at,
+            last: item.at,
             is_tested: world.len() == 1,
             is_excused: false,
             is_missed: false,
+        };
+        if let Content::Query {
+            wants_acks,
+            is_for_sender,
+            ..
+        } = item.content
+        {
+            work.is_tested |= is_for_sender;
+            if wants_acks {
+                work.unacked = item.audience.clone();
+            }
         }
-    }
-
-    /// Restricts a query to the nodes that pass its filters.
-    pub(super) fn address(&mut self, world: &World, params: &QueryParams) {
-        self.waiting = addressed(world, params, self.waiting.iter());
-        self.is_tested |= params.filter_nodes == [world.name(self.origin).clone()];
-        if params.request_ack {
-            self.unacked = self.waiting.clone();
-        }
+        work
     }
 
     /// Returns the nodes that owe a response or an ack.
@@ -110,50 +78,27 @@ impl Work {
     }
 
     /// Describes what a node had not done after this time.
-    pub(super) fn unmet_by(&self, node: usize, time: Duration) -> (String, Option<Symptom>) {
-        let Self {
-            at,
-            origin,
-            done,
-            ref name,
-            ..
-        } = *self;
+    pub(super) fn unmet_by(&self, item: &Item, node: usize, time: Duration) -> String {
+        let Item {
+            at, sender, name, ..
+        } = item;
         let late = |verb: &str, ltime: LamportTime| {
             format!(
-                "node {node} did not {verb} {name:?} (time {}, from node {origin} at {at:?}) in {time:?}; \
-                 {done} nodes did",
-                ltime.get()
+                "node {node} did not {verb} {name:?} (time {}, from node {sender} at {at:?}) in {time:?}; \
+                 {} nodes did",
+                ltime.get(),
+                self.done
             )
         };
-        match self.key {
-            Key::Event(ltime) => {
-                let symptom = Symptom::Event {
-                    sender: origin,
-                    at,
-                    ltime,
-                    node,
-                };
-                (late("deliver", ltime), Some(symptom))
+        match item.content {
+            Content::Event(ltime) => late("deliver", ltime),
+            Content::Query { key, .. } => late("answer", key.ltime),
+            Content::Write(_) => {
+                format!("node {node} lacks node {sender}'s write of {name} after {time:?}")
             }
-            Key::Query(query) => {
-                let symptom = Symptom::Response {
-                    requester: origin,
-                    query,
-                    node,
-                };
-                (late("answer", query.ltime), Some(symptom))
-            }
-            Key::Write(_) => {
-                let found =
-                    format!("node {node} lacks node {origin}'s write of {name} after {time:?}");
-                (found, None)
-            }
-            Key::Message(..) => {
-                let found = format!(
-                    "node {node} did not acknowledge the message of node {origin} at {at:?} in {time:?}"
-                );
-                (found, None)
-            }
+            _ => format!(
+                "node {node} did not acknowledge the message of node {sender} at {at:?} in {time:?}"
+            ),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use serde::Deserialize;
 use serf_core::LamportTime;
-use serf_core::message::{Hop, Message, Query, QueryResponse, SerfMessage, UserEvent};
+use serf_core::message::{Hop, Message, Query, QueryResponse, RawName, SerfMessage, UserEvent};
 use serf_core::wire::memberlist::{self, Origin, Unpacker};
 use serf_core::wire::native::{self, Items};
 use serf_core::wire::seal::Sealer;
@@ -14,17 +14,25 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::world::World;
 
+/// The usual bytes of a message in memberlist's format.
+const LEGACY_MESSAGE: usize = 64;
+
 /// Something that a packet carries.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Content<'a> {
     Message(Message<'a>),
-    Event(UserEvent<'a>),
+    /// An event, with the name of its sender unless it is gossiped.
+    Event(UserEvent<'a>, Option<RawName<'a>>),
     Query(Query<'a>),
     Response(QueryResponse<'a>),
     /// A piece of the payload that has this hash.
     Fragment(u64, &'a [u8]),
     Repair(&'a [u8]),
     Batch,
+    /// The other payloads of a link that are known here.
+    Keys,
+    Tags,
+    Direct,
     /// A message or a payload that is not known here.
     Opaque(&'a [u8]),
 }
@@ -36,6 +44,10 @@ pub(super) struct Route {
     pub(super) link: Option<(u32, u64)>,
     /// Whether it is wrapped for a relay.
     pub(super) is_relayed: bool,
+    /// Its bytes. In memberlist's format, which can be compressed, that is an estimate.
+    pub(super) size: usize,
+    /// On a link: the hash of those bytes.
+    pub(super) hash: u64,
 }
 
 type Visit<'v> = dyn FnMut(Content<'_>, Route) + 'v;
@@ -82,7 +94,15 @@ pub(super) fn datagram(world: &World, node: usize, bytes: &[u8], visit: &mut Vis
     let mut unpacker = Unpacker::new();
     if let Ok(messages) = memberlist::read_packet(&plain, origin, &mut unpacker) {
         for decoded in messages.flatten() {
-            message(decoded, Route::default(), visit);
+            let payload = match decoded {
+                Message::Serf(SerfMessage::UserEvent(event)) => event.payload.len(),
+                _ => 0,
+            };
+            let route = Route {
+                size: LEGACY_MESSAGE + payload,
+                ..Route::default()
+            };
+            message(decoded, route, visit);
         }
     }
 }
@@ -110,6 +130,10 @@ fn native_packet(
         if last_fields.any(|field| native_packet(&open(field), relayed, open, visit)) {
             continue;
         }
+        let route = Route {
+            size: encoded.len(),
+            ..route
+        };
         match native::read_message(encoded) {
             Ok(decoded) => message(decoded, route, visit),
             Err(_) => visit(Content::Opaque(encoded), route),
@@ -121,7 +145,7 @@ fn native_packet(
 fn message(decoded: Message<'_>, route: Route, visit: &mut Visit<'_>) {
     match decoded {
         Message::Hop(hop) => items(&hop, route, visit),
-        Message::Serf(SerfMessage::UserEvent(event)) => visit(Content::Event(event), route),
+        Message::Serf(SerfMessage::UserEvent(event)) => visit(Content::Event(event, None), route),
         Message::Serf(SerfMessage::Query(query)) => visit(Content::Query(query), route),
         Message::Serf(SerfMessage::QueryResponse(response)) => {
             visit(Content::Response(response), route)
@@ -148,7 +172,12 @@ fn items(hop: &Hop<'_>, route: Route, visit: &mut Visit<'_>) {
         let link = Some((hop.target, span));
         visit(
             payload(bytes).unwrap_or(Content::Opaque(bytes)),
-            Route { link, ..route },
+            Route {
+                link,
+                size: bytes.len(),
+                hash: xxh3_64(bytes),
+                ..route
+            },
         );
     }
 }
@@ -161,12 +190,18 @@ fn payload(bytes: &[u8]) -> Option<Content<'_>> {
     let (kind, fields) = bytes.split_first()?;
     match kind {
         0 => read(fields).map(|hash| Content::Fragment(u64::from_le_bytes(hash), fields)),
-        1 => read::<([u8; 8], LamportTime, _)>(fields)
-            .map(|(_origin, _previous, event)| Content::Event(event)),
+        1 => {
+            let ((_origin, _previous, event), sender) =
+                postcard::take_from_bytes::<([u8; 8], LamportTime, _)>(fields).ok()?;
+            Some(Content::Event(event, read(sender).flatten()))
+        }
         2 => read(fields).map(Content::Query),
         3 => read(fields).map(Content::Response),
         6 => Some(Content::Repair(fields)),
-        7 => read(fields).map(Content::Event),
+        7 => read(fields).map(|event| Content::Event(event, None)),
+        4 | 8 => Some(Content::Keys),
+        5 => Some(Content::Tags),
+        9 | 10 => Some(Content::Direct),
         11 | 12 => Some(Content::Batch),
         _ => None,
     }

@@ -7,6 +7,8 @@
 //! - `obstacle`: what dropped or delayed it
 //! - `recording`: the check that collects such packets
 //! - `select`: the few of them that explain the symptom
+//! - `waits`: why a node kept a message
+//! - `volumes`: the bytes of all packets, by kind
 //! - `moment`: all packets of a short time, whatever they concern
 
 mod dissect;
@@ -16,6 +18,9 @@ mod obstacle;
 mod recording;
 mod relevance;
 mod select;
+#[cfg(feature = "internal")]
+mod volumes;
+mod waits;
 
 use std::collections::BTreeMap;
 
@@ -23,12 +28,15 @@ use std::collections::BTreeMap;
 pub(crate) use moment::Moment;
 pub(crate) use obstacle::Obstacle;
 pub(crate) use recording::Recording;
+#[cfg(feature = "internal")]
+pub use volumes::{KindVolume, Volume, Volumes};
+use waits::Trigger;
 
 /// The most steps of a chain. Those in the middle give way.
 const MAX_STEPS: usize = 40;
 
-/// The least seconds in a node for which a message counts as waiting there.
-const LEAST_WAIT: f64 = 0.01;
+/// The least seconds in a node or a queue for which a message counts as waiting there.
+const LEAST_WAIT: f64 = 0.005;
 
 /// What follows the name of a message that its sender repeats.
 const AGAIN: &str = " again";
@@ -67,6 +75,13 @@ pub struct Step {
     pub(crate) arrived: Option<f64>,
     pub(crate) is_stream: bool,
     pub(crate) obstacle: Option<Obstacle>,
+    trigger: Trigger,
+    /// For how many seconds its sender had kept it, and what that had been waiting for.
+    held: Option<(f64, &'static str)>,
+    /// The seconds that it spends in the queue that is its obstacle.
+    queued: Option<f64>,
+    /// Whether it had to wait for the receiver to read it.
+    is_queued_at_receiver: bool,
     /// When the faults began that hindered it. It is empty unless the chain has several.
     pub(crate) faults_at: Vec<f64>,
     /// How many more such messages met the same obstacle, and when the last was sent.
@@ -94,7 +109,13 @@ impl Step {
     pub fn fate(&self, origin: f64) -> String {
         let mut fate = match (self.obstacle, self.arrived) {
             (Some(obstacle), _) if self.is_lost => format!("dropped: {obstacle}"),
-            (Some(obstacle), _) => format!("delayed: {obstacle}"),
+            (Some(obstacle), _) => match self.queued.filter(|_| obstacle.is_queue()) {
+                Some(wait) if self.repeats.is_some() => {
+                    format!("delayed: up to {:.0} ms in {obstacle}", wait * 1e3)
+                }
+                Some(wait) => format!("delayed: {:.0} ms in {obstacle}", wait * 1e3),
+                None => format!("delayed: {obstacle}"),
+            },
             (None, Some(at)) => format!("arrives after {:.1} ms", (at - self.at) * 1e3),
             (None, None) => "sent".to_owned(),
         };
@@ -105,6 +126,9 @@ impl Step {
                     .map(|at| format!("{:.3} s", at - origin)),
             );
             fate += &format!(" (the fault at {})", times.join(" or "));
+        }
+        if let Some((wait, reason)) = self.held {
+            fate = format!("waited {:.0} ms for {reason}, {fate}", wait * 1e3);
         }
         match self.repeats {
             Some((count, until)) => format!("{fate}; {count} more until {:.3} s", until - origin),
@@ -122,26 +146,11 @@ impl Step {
 }
 
 impl Chain {
-    /// Adds a step for each node that had the message for a while before it passed it on or delivered it.
-    pub(crate) fn note_waits(&mut self) {
-        let origin = self.steps.first().map(|step| step.node);
-        for &node in self.names.keys().filter(|&&node| Some(node) != origin) {
-            let received = self.steps.iter();
-            let received = received.filter(|step| step.to == Some(node) && !step.is_lost);
-            let Some(since) = received.filter_map(|step| step.arrived).reduce(f64::min) else {
-                continue;
-            };
-            let passes_on = |step: &Step| step.to.is_some() || step.what.starts_with("delivers");
-            let own = self
-                .steps
-                .iter()
-                .filter(|step| step.node == node && passes_on(step));
-            let next = own.map(|step| step.at).filter(|at| *at >= since);
-            if let Some(until) = next.reduce(f64::min).filter(|at| at - since >= LEAST_WAIT) {
-                let what = format!("holds it for {:.0} ms", (until - since) * 1e3);
-                self.steps.push(Step::note(since, node, what));
-            }
-        }
+    /// Returns `true` if a message waited for bandwidth, or was dropped for lack of it.
+    #[must_use]
+    pub fn has_congestion(&self) -> bool {
+        let mut obstacles = self.steps.iter().filter_map(|step| step.obstacle);
+        obstacles.any(Obstacle::is_queue)
     }
 
     /// Sorts the steps, merges repeated attempts, and bounds the length.
@@ -152,6 +161,7 @@ impl Chain {
                 Some(first) => {
                     let count = first.repeats.map_or(0, |(count, _)| count);
                     first.repeats = Some((count + 1, step.at));
+                    first.queued = first.queued.into_iter().chain(step.queued).reduce(f64::max);
                 }
                 None => self.steps.push(step),
             }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::faults::FaultCounts;
 use crate::hosts::State;
-use crate::network::Traffic;
+use crate::network::{Queued, Traffic};
 use crate::world::World;
 
 /// The reason why a packet did not get through at once. An index names the node that is at fault.
@@ -16,7 +16,10 @@ pub(crate) enum Obstacle {
     Damage,
     Reordering,
     Partition,
-    Bandwidth,
+    /// The queue of a link that nodes share, of a narrow uplink, and of a host's own interface.
+    SharedLink,
+    Uplink,
+    Interface,
     /// A drop that raised no counter which is known here.
     Network,
     Key,
@@ -42,11 +45,28 @@ impl Obstacle {
             "flipped_datagrams" | "truncated_datagrams" | "severed_streams" => Some(Self::Damage),
             "reordered_datagrams" => Some(Self::Reordering),
             "cut_datagrams" => Some(Self::Partition),
-            _ if counter.ends_with("_overflows") || counter.ends_with("_waits") => {
-                Some(Self::Bandwidth)
-            }
+            "uplink_overflows" | "uplink_waits" => Some(Self::Uplink),
+            "socket_overflows" => Some(Self::Interface),
+            _ if counter.ends_with("_overflows") => Some(Self::SharedLink),
             _ => None,
         })
+    }
+
+    /// Returns the queue in which a datagram waits longest, and the seconds that it spends there.
+    pub(super) fn longest_queue(queued: Queued) -> (Self, f64) {
+        let (queue, nanos) = [
+            (Self::Uplink, queued.uplink),
+            (Self::SharedLink, queued.shared),
+        ]
+        .into_iter()
+        .fold((Self::Interface, queued.interface), |longest, next| {
+            std::cmp::max_by_key(longest, next, |&(_, nanos)| nanos)
+        });
+        (queue, nanos as f64 / 1e9)
+    }
+
+    pub(super) const fn is_queue(self) -> bool {
+        matches!(self, Self::SharedLink | Self::Uplink | Self::Interface)
     }
 
     /// Returns what keeps a node from reading a packet now.
@@ -93,7 +113,9 @@ impl fmt::Display for Obstacle {
             Self::Damage => "damaged",
             Self::Reordering => "reordered",
             Self::Partition => "a partition",
-            Self::Bandwidth => "the queue of a thin link",
+            Self::SharedLink => "the queue of a shared link",
+            Self::Uplink => "the queue of the sender's narrow uplink",
+            Self::Interface => "the queue of the sender's network interface",
             Self::Network => "in the network",
             Self::Key => "the receiver lacks the key",
             Self::Down(_) => "the receiver is down",

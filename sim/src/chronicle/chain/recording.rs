@@ -7,10 +7,11 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::dissect::{self, Content, Route};
 use super::relevance::{Part, Relevance, Role};
-use super::{Obstacle, Step};
+use super::{LEAST_WAIT, Obstacle, Step, Trigger};
 use crate::chronicle::seconds;
 use crate::faults::FaultCounts;
 use crate::hosts::Usage;
+use crate::world::record::{Progress, WorkId};
 use crate::world::{Check, Observation, Operation, Symptom, Wants, What, World};
 
 /// The most packets that are recorded. An event takes about twenty for each node if it is gossiped.
@@ -38,6 +39,8 @@ struct Handled {
 pub(crate) struct Recording {
     pub(super) relevance: Relevance,
     pub(super) packets: Vec<Packet>,
+    /// The event in the record of the run, once it has been sent.
+    event: Option<WorkId>,
     /// When the event or the query was sent.
     pub(super) began: f64,
     /// When each node delivered it.
@@ -66,6 +69,7 @@ impl Recording {
         Self {
             relevance: Relevance::new(symptom),
             packets: Vec::new(),
+            event: None,
             began: 0.0,
             delivered: BTreeMap::new(),
             ended: None,
@@ -88,6 +92,11 @@ impl Recording {
         self.await_fate(seen, packet);
         let step = Step {
             to: Some(to),
+            trigger: match seen.world.sender() {
+                None => Trigger::Timer,
+                Some(peer) if peer == to => Trigger::Receiver,
+                Some(_) => Trigger::OtherPeer,
+            },
             obstacle: seen.world.hosts[seen.node]
                 .blocked
                 .then_some(Obstacle::Blocked(seen.node)),
@@ -130,6 +139,12 @@ impl Recording {
             if let Some(equal) = self.in_flight.get_mut(&self.last_sent) {
                 equal.retain(|packet| *packet != before.packet);
             }
+        } else if !step.is_stream && step.obstacle.is_none_or(Obstacle::is_queue) {
+            let (queue, wait) = Obstacle::longest_queue(world.network.queued);
+            if wait >= LEAST_WAIT {
+                step.obstacle = Some(queue);
+                step.queued = Some(wait);
+            }
         }
     }
 
@@ -160,6 +175,11 @@ impl Recording {
             step.obstacle =
                 Obstacle::at_receiver(seen.world, seen.node, lacks_key).or(step.obstacle);
             step.is_lost = step.obstacle.is_some_and(Obstacle::is_fatal);
+            let host = &seen.world.hosts[seen.node];
+            step.is_queued_at_receiver = host.cpu.is_some() || !host.is_reading();
+            if !step.is_lost {
+                self.relevance.holders.insert(seen.node);
+            }
             self.await_fate(seen, packet);
         }
     }
@@ -218,6 +238,7 @@ impl Recording {
         let now = seconds(seen.at);
         let node = seen.node;
         self.delivered.entry(node).or_insert(now);
+        self.relevance.holders.insert(node);
         let Some(sender) = seen.world.sender().filter(|_| now > self.began) else {
             return;
         };
@@ -243,6 +264,23 @@ impl Recording {
         }
     }
 
+    /// Notes that the event or the query for `node` has been sent.
+    fn begin(&mut self, seen: &Observation<'_>, name: &str, payload: &[u8], node: usize) {
+        self.began = seconds(seen.at);
+        self.relevance.begin(name, payload);
+        if !seen.world.lists_alive(seen.node, node) {
+            let what = format!("does not list {} as alive", seen.world.name(node));
+            self.notes.push(Step::note(self.began, seen.node, what));
+        }
+    }
+
+    fn delivers_event(&self, seen: &Observation<'_>) -> bool {
+        let mut steps = seen.steps();
+        steps.any(|(id, _, progress)| {
+            Some(id) == self.event && progress == Progress::Reached(seen.node)
+        })
+    }
+
     /// Follows the symptom from its beginning to its end.
     fn on_progress(&mut self, seen: &Observation<'_>) {
         let now = seconds(seen.at);
@@ -254,19 +292,14 @@ impl Recording {
                 node,
             } => match seen.what {
                 What::Sent {
-                    ltime: time, name, ..
+                    ltime: time,
+                    name,
+                    payload,
                 } if (seen.node, seen.at, time) == (sender, at, ltime) => {
-                    self.began = now;
-                    self.relevance.begin(name);
+                    self.event = seen.steps().next().map(|(id, ..)| id);
+                    self.begin(seen, name, payload, node);
                 }
-                What::Event(Event::User(event))
-                    if event.ltime == ltime
-                        && self.relevance.name.as_deref() == Some(&*event.name)
-                        && event
-                            .from
-                            .as_ref()
-                            .is_none_or(|it| it == seen.world.name(sender)) =>
-                {
+                What::Event(Event::User(_)) if self.delivers_event(seen) => {
                     self.on_delivery(seen);
                     self.ended = (seen.node == node).then_some(now);
                 }
@@ -284,8 +317,7 @@ impl Recording {
                 node,
             } => match seen.what {
                 What::Asked { query: key, name } if (seen.node, key) == (requester, query) => {
-                    self.began = now;
-                    self.relevance.begin(name);
+                    self.begin(seen, name, &[], node);
                 }
                 What::Event(Event::Query(copy)) if copy.key == query => self.on_delivery(seen),
                 What::Answered {

@@ -1,11 +1,15 @@
 //! Decides whether the content of a packet concerns a symptom, and in which role.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serf_core::message::Message;
 
 use super::dissect::{Content, Route, covers, name_hash};
+use crate::node_set::NodeSet;
 use crate::world::{Symptom, World};
+
+/// The most bytes of an event's payload in its signature, which has to fit in one fragment.
+const SIGNED_PAYLOAD: usize = 16;
 
 /// The part that a packet plays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,10 +42,14 @@ pub(super) struct Relevance {
     pub(super) symptom: Symptom,
     /// The name of the event or the query, once it has been sent.
     pub(super) name: Option<String>,
+    /// The payload of the event.
+    payload: Vec<u8>,
     /// The bytes with which it begins in the native format. They reveal it inside any message.
     signature: Vec<u8>,
-    /// The hashes of the fragmented payloads that contain it.
-    fragmented: BTreeSet<u64>,
+    /// The nodes that have it, or a fragment of it. Another node can only send a like one of another sender.
+    pub(super) holders: NodeSet,
+    /// Whether it is in each fragmented payload that begins like it, by the hash of that.
+    fragmented: BTreeMap<u64, bool>,
     /// The node on whose behalf a probe runs, by sender and sequence number.
     probes: BTreeMap<(usize, u32), usize>,
     /// The node that has last asked each helper for a probe.
@@ -53,22 +61,36 @@ impl Relevance {
         Self {
             symptom,
             name: None,
+            payload: Vec::new(),
+            holders: NodeSet::default(),
             signature: Vec::new(),
-            fragmented: BTreeSet::new(),
+            fragmented: BTreeMap::new(),
             probes: BTreeMap::new(),
             helpers: BTreeMap::new(),
         }
     }
 
     /// Notes that the event or the query has been sent.
-    pub(super) fn begin(&mut self, name: &str) {
+    pub(super) fn begin(&mut self, name: &str, payload: &[u8]) {
         let signature = match self.symptom {
-            Symptom::Event { ltime, .. } => postcard::to_allocvec(&(ltime, name)),
+            Symptom::Event { ltime, .. } => postcard::to_allocvec(&(ltime, name, payload.len())),
             Symptom::Response { query, .. } => postcard::to_allocvec(&(query.ltime, query.id)),
             Symptom::FalseFailure { .. } => return,
         };
         self.signature = signature.expect("numbers and text can be encoded");
+        self.signature.extend(payload.iter().take(SIGNED_PAYLOAD));
         self.name = Some(name.to_owned());
+        self.payload = payload.to_vec();
+        self.holders = self.origin().into_iter().collect();
+    }
+
+    /// Returns the sender of the event or the query.
+    pub(super) const fn origin(&self) -> Option<usize> {
+        match self.symptom {
+            Symptom::Event { sender, .. } => Some(sender),
+            Symptom::Response { requester, .. } => Some(requester),
+            Symptom::FalseFailure { .. } => None,
+        }
     }
 
     pub(super) fn has_begun(&self) -> bool {
@@ -87,8 +109,17 @@ impl Relevance {
             (Symptom::FalseFailure { member, .. }, _) => {
                 return self.of_detection(world, (from, to), content, member);
             }
-            (Symptom::Event { ltime, node, .. }, Content::Event(event))
-                if event.ltime == ltime && self.name.as_deref() == Some(event.name) =>
+            (
+                Symptom::Event {
+                    ltime,
+                    sender,
+                    node,
+                    ..
+                },
+                Content::Event(event, name),
+            ) if (event.ltime, event.payload) == (ltime, &self.payload[..])
+                && self.name.as_deref() == Some(event.name)
+                && name.is_none_or(|name| name == *world.name(sender)) =>
             {
                 (
                     node,
@@ -99,7 +130,10 @@ impl Relevance {
                     },
                 )
             }
-            (Symptom::Event { node, .. }, _) => (node, self.container(content)?),
+            (Symptom::Event { node, .. }, _) => {
+                let is_holder = self.holders.contains(from) || route.is_relayed;
+                (node, self.container(content, is_holder)?)
+            }
             (Symptom::Response { query, node, .. }, Content::Query(copy))
                 if copy.key() == query =>
             {
@@ -127,7 +161,7 @@ impl Relevance {
                 },
                 _,
             ) => {
-                let what = self.container(content)?;
+                let what = self.container(content, true)?;
                 if to == requester {
                     return (from == node).then_some((Role::Response, what));
                 }
@@ -152,21 +186,21 @@ impl Relevance {
         ))
     }
 
-    /// Names a content that has the event or the query inside it.
-    fn container(&mut self, content: Content<'_>) -> Option<&'static str> {
+    /// Names a content that has the event or the query inside it. `is_holder` says whether its sender can have that.
+    fn container(&mut self, content: Content<'_>, is_holder: bool) -> Option<&'static str> {
         let has_it = |bytes: &[u8]| {
             bytes
                 .windows(self.signature.len())
                 .any(|part| part == self.signature)
         };
         match content {
-            Content::Repair(bytes) => has_it(bytes).then_some("repair"),
-            Content::Opaque(bytes) => has_it(bytes).then_some("copy"),
+            Content::Repair(bytes) => (is_holder && has_it(bytes)).then_some("repair"),
+            Content::Opaque(bytes) => (is_holder && has_it(bytes)).then_some("copy"),
             Content::Fragment(hash, bytes) => {
                 if has_it(bytes) {
-                    self.fragmented.insert(hash);
+                    self.fragmented.entry(hash).or_insert(is_holder);
                 }
-                self.fragmented.contains(&hash).then_some("fragment")
+                self.fragmented.get(&hash)?.then_some("fragment")
             }
             _ => None,
         }

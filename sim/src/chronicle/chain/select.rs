@@ -69,15 +69,19 @@ impl Recording {
             .nodes
             .iter()
             .map(|&node| (node, world.name(node).to_string()));
-        Chain {
+        let mut chain = Chain {
             title,
             names: names.collect(),
             ..selection.chain
+        };
+        if self.relevance.origin().is_some() {
+            self.add_waits(&mut chain);
         }
+        chain
     }
 
     /// Returns the copy that completed the event or the query at a node.
-    fn decisive_copy(&self, node: usize) -> Option<&Step> {
+    pub(super) fn decisive_copy(&self, node: usize) -> Option<&Step> {
         let copies = self.packets.iter().filter(
             |packet| matches!(packet.role, Role::Copy { addressee, .. } if addressee == node),
         );

@@ -148,7 +148,7 @@ fn has_arrived(world: &World, backlog: Backlog, items: usize) -> bool {
         return nodes.all(|node| keys(node) == Some(items));
     }
     // The last events are the most likely to be missing.
-    let mut events = reach(world).ledger.events[..items].iter().rev();
+    let mut events = reach(world).events(world)[..items].iter().rev();
     events.all(|event| nodes.clone().all(|node| event.delivered.contains(node)))
 }
 

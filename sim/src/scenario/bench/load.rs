@@ -90,7 +90,7 @@ impl Trial {
         let mut world = trial.world(seed, Vec::new())?;
         trial.plan(&mut world, seed);
         world.run_for(time)?;
-        world.check(Reach::default());
+        world.check(Reach::from_now_on(&world));
         Ok(world)
     }
 
@@ -209,7 +209,7 @@ impl Trial {
         while world.now().since(start) < DRAIN_TIMEOUT {
             world.run_for(Duration::from_millis(1))?;
             let repaired = match missed {
-                Missed::Event => reach(&world).ledger.events[0].delivered.contains(last),
+                Missed::Event => reach(&world).events(&world)[0].delivered.contains(last),
                 Missed::MemberUpdate => incarnation(&world, last) >= updated,
             };
             if repaired {

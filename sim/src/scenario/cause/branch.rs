@@ -73,6 +73,11 @@ impl Inevitability {
     }
 }
 
+/// Returns the seed of the network in a branch.
+pub(super) const fn other_seed(seed: u64, nth: u64) -> u64 {
+    (!seed).wrapping_add(nth.wrapping_mul(2))
+}
+
 impl Model {
     /// Returns `true` if a branch of a failed run fails in the same way and not much later, or `None` once
     /// `goes_on` returns `false`.
@@ -83,8 +88,10 @@ impl Model {
         goes_on: &mut dyn FnMut() -> bool,
     ) -> Option<bool> {
         let mut world = self.world(failed.seed, Vec::new()).ok()?;
-        let other_seed = (!failed.seed).wrapping_add(branch.nth.wrapping_mul(2));
-        world.branch(Instant::ZERO + branch.at, other_seed);
+        world.branch(
+            Instant::ZERO + branch.at,
+            other_seed(failed.seed, branch.nth),
+        );
         let report = self.rerun(failed, Ok(world), goes_on)?;
         Some(failure_kind(&report) == failure_kind(failed))
     }

@@ -1,19 +1,19 @@
-//! The faults behind a failure that has no chain of messages.
+//! The faults that are closest to a failure, by their times and their nodes.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use crate::check::settling_time;
+use crate::scenario::format::fault::Fault;
 use crate::scenario::format::model::Model;
 use crate::scenario::report::{ALSO_VIOLATED, Report};
-use crate::scenario::shrink::{failed_after, failure_kind};
+use crate::scenario::shrink::failed_after;
 
 /// The most suspects.
 const SUSPECTS: usize = 5;
 
-/// The most runs that look for the causes of one failure, and their most queue entries together.
-const MAX_RUNS: usize = 40;
-const MAX_OCCURRENCES: u64 = 20_000_000;
+/// The probe intervals after its start for which a brief fault can still show.
+const AFTERMATH: u32 = 5;
 
 impl Model {
     /// Returns the indices of up to five faults that may have caused a failure, without running anything.
@@ -35,6 +35,7 @@ impl Model {
         prefer(&mut suspects, |nth| {
             self.faults[nth].end(count).is_none_or(|end| end >= settled)
         });
+        prefer(&mut suspects, |nth| !self.is_negligible(&self.faults[nth]));
         prefer(&mut suspects, |nth| self.faults[nth].delays_convergence());
         prefer(&mut suspects, |nth| place_of_node(nth).is_some());
         suspects.sort_by_cached_key(|&nth| (place_of_node(nth), Reverse(self.faults[nth].at)));
@@ -43,74 +44,35 @@ impl Model {
         suspects
     }
 
-    /// Returns the indices of the faults that a failure needs: its seed still fails in the same way with only
-    /// these, but did not when one of them was left out.
-    ///
-    /// It repeats the run up to 40 times. Returns `None` if that is too few or too much work, and once `goes_on`
-    /// returns `false`.
-    pub fn causes(&self, failed: &Report, goes_on: &mut dyn FnMut() -> bool) -> Option<Vec<usize>> {
-        let at = failed_after(failed);
-        let share = ((failed.began_at + at.as_secs_f64()) / failed.simulated).min(1.0);
-        let cost = (failed.occurrences as f64 * share) as u64;
-        let mut runs = (MAX_OCCURRENCES / cost.max(1)).min(MAX_RUNS as u64);
-        let mut fails_with = |faults: &[usize]| {
-            let mut model = self.ending_after(at);
-            model.faults = Vec::from_iter(faults.iter().map(|&nth| self.faults[nth].clone()));
-            if model.validate().is_err() {
-                return Some(false);
-            }
-            runs = runs.checked_sub(1)?;
-            let report = model.rerun(failed, model.world(failed.seed, Vec::new()), goes_on)?;
-            Some(
-                failure_kind(&report) == failure_kind(failed)
-                    && self.has_like_subject(failed, &report),
-            )
-        };
-
-        let mut needed = self.begun_faults(failed);
-        let mut suspects = self.suspects(failed);
-        suspects.sort_unstable();
-        if suspects.len() < needed.len() && fails_with(&suspects)? {
-            needed = suspects;
-        } else if needed.is_empty() || !fails_with(&needed)? {
-            return None;
-        }
-        let mut size = needed.len();
-        loop {
-            size = size.div_ceil(2);
-            let mut start = 0;
-            while start < needed.len() {
-                let mut fewer = needed.clone();
-                fewer.drain(start..needed.len().min(start + size));
-                if fails_with(&fewer)? {
-                    needed = fewer;
-                } else {
-                    start += size;
-                }
-            }
-            if size <= 1 {
-                return Some(needed);
-            }
-        }
-    }
-
     /// Returns `true` if another failure names the node that a failure is about, or is about one with the same
     /// faults. Which of many crashed nodes is noticed last changes with any harmless fault.
-    fn has_like_subject(&self, failed: &Report, other: &Report) -> bool {
+    pub(super) fn has_like_subject(&self, failed: &Report, other: &Report) -> bool {
         let Some(subject) = self.named_nodes(failed).first().copied() else {
             return true;
         };
         let named = self.named_nodes(other);
+        let probe = self
+            .params()
+            .map_or(Duration::ZERO, |params| params.probe_interval);
+        // A brief fault that is long over makes no node differ from the others.
+        let may_matter = |fault: &Fault| {
+            let is_brief = fault.lasts.is_some_and(|lasts| lasts.0 < probe);
+            let is_past = is_brief && fault.at.0 + AFTERMATH * probe < failed_after(failed);
+            !is_past && fault.delays_convergence() && !self.is_negligible(fault)
+        };
         let has_same_faults = |node: &usize| {
-            self.begun_faults(failed).into_iter().all(|nth| {
-                let touched = self.faults[nth].touched(self.cluster.nodes, failed.seed);
-                touched.contains(node) == touched.contains(&subject)
-            })
+            let faults = self.begun_faults(failed).into_iter();
+            faults
+                .filter(|&nth| may_matter(&self.faults[nth]))
+                .all(|nth| {
+                    let touched = self.faults[nth].touched(self.cluster.nodes, failed.seed);
+                    touched.contains(node) == touched.contains(&subject)
+                })
         };
         named.contains(&subject) || named.first().is_some_and(has_same_faults)
     }
 
-    fn begun_faults(&self, failed: &Report) -> Vec<usize> {
+    pub(super) fn begun_faults(&self, failed: &Report) -> Vec<usize> {
         let wrong = failed.failure.as_ref().filter(|_| self.has_begun(failed));
         let has_begun = |nth: &usize| {
             let at = failed.began_at + self.faults[*nth].at.0.as_secs_f64();

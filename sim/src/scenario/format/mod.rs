@@ -5,6 +5,7 @@
 //! - `values`: the types of values, such as durations and selections of nodes
 //! - `parse`: from text to a model
 //! - `validate`: the rules that span several tables
+//! - `warnings`: the ways in which a valid scenario may test less than it seems to
 //! - `plan`: the context in which a fault schedules its operations
 //! - `timing`, `naming`: the times and names that follow from a model
 
@@ -19,6 +20,7 @@ pub(super) mod tables;
 mod timing;
 pub(super) mod validate;
 pub(super) mod values;
+mod warnings;
 pub(super) mod work;
 
 pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {

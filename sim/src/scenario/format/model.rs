@@ -110,7 +110,7 @@ impl Model {
     /// Returns the scenario as a file.
     #[must_use]
     pub fn to_toml(&self) -> String {
-        toml::to_string(self).expect("every scenario is representable in TOML")
+        toml::to_string(&self.with_resets()).expect("every scenario is representable in TOML")
     }
 
     /// Checks that all values are in range, and that every entry can have an effect.

@@ -1,4 +1,4 @@
-//! `expect.converged_within`: a fault that changes no view does not restart the deadline.
+//! `expect.converged_within` and the time to converge: a fault that changes no view restarts neither.
 //!
 //! The phases of a run judge the time after the very last fault. This check judges the time after the last one
 //! that stopped or started a node, or had a running node marked as failed. Which one that is shows only afterwards.
@@ -7,66 +7,21 @@ use std::time::Duration;
 
 use serf_core::{Event, Instant, Member, MemberEventKind};
 
+use super::hindrance::{AFTERMATH, Hindrance};
 use crate::check::{Account, Check, Observation, Verdict, What, describe};
-use crate::node_set::NodeSet;
 use crate::rows::grown;
-use crate::scenario::format::fault::Fault;
 use crate::scenario::format::model::Model;
 use crate::world::{Truth, World};
-
-/// For how long after its end a fault may still have a node marked as failed.
-const AFTERMATH: Duration = Duration::from_secs(60);
 
 /// The interval at which the phases ask whether leaves have ended and queues have drained.
 const STEP: Duration = Duration::from_secs(1);
 
-/// A fault that leaves all nodes running.
-#[derive(Debug)]
-struct Hindrance {
-    from: Instant,
-    until: Option<Instant>,
-    /// The nodes whose deadline stands still while it lasts.
-    delayed: NodeSet,
-}
-
-impl Hindrance {
-    fn new(fault: &Fault, world: &World) -> Self {
-        let count = world.len();
-        let mut copy = fault.clone();
-        let sides = copy.nodes_mut();
-        let faces_all = sides.len() < 2 || sides.iter().any(|side| side.is_all());
-        let delayed = match fault.kind() {
-            // The hosts measure what these really cost.
-            "pause" | "block" | "stutter" | "slow" => Vec::new(),
-            "partition" | "link" | "firewall" if faces_all => Vec::from_iter(0..count),
-            _ => fault.touched(count, world.seed()),
-        };
-        Self {
-            from: world.now() + fault.at.0,
-            until: fault.end(count).map(|end| world.now() + end),
-            delayed: delayed.into_iter().collect(),
-        }
-    }
-
-    /// Returns when the deadline begins if this fault changes a view.
-    fn restart(&self) -> Instant {
-        self.until.unwrap_or(self.from)
-    }
-
-    /// Returns `true` if it may have had a node marked as failed at this time.
-    fn explains(&self, at: Instant, probe_interval: Duration) -> bool {
-        let is_outage = |until: Instant| until.since(self.from) >= probe_interval;
-        self.from <= at
-            && self
-                .until
-                .is_none_or(|until| is_outage(until) && at <= until + AFTERMATH)
-    }
-}
-
 /// Finds the first view that is corrected late, although the faults since its deadline began have changed none.
 #[derive(Debug, Default)]
-pub(super) struct Convergence {
-    bound: Duration,
+pub(in crate::scenario) struct Convergence {
+    bound: Option<Duration>,
+    /// The origin of the scenario's times.
+    began: Instant,
     /// The end of the last fault that is known to have changed a view.
     changed: Instant,
     /// The faults that end later, in the order in which they begin.
@@ -77,6 +32,10 @@ pub(super) struct Convergence {
     agreed: Instant,
     /// The same for the views of the nodes that were not held.
     agreed_if_awake: Instant,
+    /// When a view last changed.
+    last_change: Instant,
+    /// The origin for which the views were first correct, and how long after it they had last changed.
+    converged: Option<(Instant, Duration)>,
     /// By node: when it was last marked as failed while it ran, unless that has been taken back.
     marked: Vec<Option<Instant>>,
     pub(super) account: Account,
@@ -86,9 +45,6 @@ impl Model {
     /// Starts the check, if a fault could hide how long the views took after an earlier one. An audit draws its faults
     /// and its deadline independently.
     pub(in crate::scenario) fn watch_convergence(&self, world: &mut World) {
-        let Some(bound) = self.expect.converged_within else {
-            return;
-        };
         let has_earlier =
             self.faults.len() > 1 || self.cluster.cold || !self.changing_until().is_zero();
         if self.expect.audit || !has_earlier {
@@ -100,7 +56,8 @@ impl Model {
         later.sort_by_key(|fault| fault.from);
         if !later.is_empty() {
             world.check(Convergence {
-                bound: bound.0,
+                bound: self.expect.converged_within.map(|bound| bound.0),
+                began: world.now(),
                 changed,
                 later,
                 ..Convergence::default()
@@ -110,9 +67,53 @@ impl Model {
 }
 
 impl Convergence {
-    /// Restarts the deadline at the end of the later faults that have changed a view.
-    fn restart_after(&mut self, has_changed: impl Fn(&Hindrance) -> bool) {
-        let causes = self.later.iter().filter(|fault| has_changed(fault));
+    /// Returns the time from which convergence counts, if the last faults of a run have changed no view.
+    pub(in crate::scenario) fn origin(world: &World) -> Option<Instant> {
+        Self::in_effect(world).map(Self::since)
+    }
+
+    /// Returns how long the views took from that origin. Call it when they agree.
+    pub(in crate::scenario) fn time(world: &World) -> Option<Duration> {
+        Self::in_effect(world).map(Self::took)
+    }
+
+    fn in_effect(world: &World) -> Option<&Self> {
+        world
+            .find_check::<Self>()
+            .filter(|check| !check.later.is_empty())
+    }
+
+    fn since(&self) -> Instant {
+        self.changed.max(self.lingered)
+    }
+
+    fn took(&self) -> Duration {
+        match self.converged {
+            Some((since, took)) if since == self.since() => took,
+            _ => self.last_change.since(self.since()),
+        }
+    }
+
+    /// Restarts the deadline at the end of the faults that had a running node marked as failed at this time, as
+    /// far as `counts` accepts them.
+    fn blame(&mut self, world: &World, at: Instant, counts: impl Fn(&Hindrance) -> bool) {
+        // A mild fault beside an outage is not its cause, or it would hide how long the outage took to heal.
+        let is_recovering = self.agreed_if_awake <= self.changed
+            && self.changed > self.began
+            && at <= self.changed + AFTERMATH;
+        let has_outage = is_recovering || self.later.iter().any(|fault| fault.suffices(world, at));
+        let is_cause = |fault: &&Hindrance| {
+            if has_outage {
+                fault.suffices(world, at)
+            } else {
+                fault.explains(at, world.params.probe_interval)
+            }
+        };
+        let causes = self
+            .later
+            .iter()
+            .filter(|fault| counts(fault))
+            .filter(is_cause);
         if let Some(changed) = causes.map(Hindrance::restart).max() {
             self.changed = changed;
             self.later.retain(|fault| fault.restart() > changed);
@@ -141,19 +142,22 @@ impl Convergence {
 
     /// Judges that a node has only now changed its mind about a member.
     fn judge(&mut self, seen: &Observation<'_>, member: &Member, is_alive: bool) {
-        let since = self.changed.max(self.lingered);
+        let Some(bound) = self.bound else {
+            return;
+        };
+        let since = self.since();
         // What follows an agreement after all faults, such as the crashes of fresh work, is for the phases to judge.
         let is_over = self
             .later
             .iter()
             .all(|fault| fault.restart() < self.agreed_if_awake);
-        if is_over || self.agreed > since || seen.at <= since + self.bound {
+        if is_over || self.agreed > since || seen.at <= since + bound {
             return;
         }
         // The former name of a node has no index.
         let nodes = [seen.node, seen.index_of(member).unwrap_or(seen.node)];
         let delay = self.delay(seen.world, nodes, is_alive, since);
-        let due = since + self.bound + delay;
+        let due = since + bound + delay;
         if due < seen.at && self.account.would_keep(due, seen.at) {
             let status = if is_alive { "alive" } else { "failed" };
             let found = format!(
@@ -178,19 +182,21 @@ impl Check for Convergence {
             return Ok(());
         };
         let member = seen.index_of(&change.member);
-        let probe = seen.world.params.probe_interval;
+        if !matches!(change.kind, MemberEventKind::Update | MemberEventKind::Reap) {
+            self.last_change = seen.at;
+        }
         let is_alive = match change.kind {
             MemberEventKind::Failed => {
                 if let Some(member) = member.filter(|&it| seen.world.hosts[it].is_up()) {
                     *grown(&mut self.marked, member) = Some(seen.at);
                     // A fault that ends is to blame only if this is taken back.
-                    self.restart_after(|it| it.until.is_none() && it.explains(seen.at, probe));
+                    self.blame(seen.world, seen.at, |fault| fault.until.is_none());
                 }
                 false
             }
             MemberEventKind::Join => {
                 if let Some(at) = member.and_then(|it| grown(&mut self.marked, it).take()) {
-                    self.restart_after(|fault| fault.explains(at, probe));
+                    self.blame(seen.world, at, |_| true);
                 }
                 true
             }
@@ -214,6 +220,9 @@ impl Check for Convergence {
         }
         if Truth::of(world).is_shared(world) {
             self.agreed_if_awake = world.now();
+            if self.since() < world.now() {
+                self.converged = Some((self.since(), self.took()));
+            }
             // The truth leaves out the views of paused nodes, which may yet be wrong.
             let mut hosts = world.hosts.iter();
             if hosts.all(|host| host.is_responsive() || !host.is_up()) {

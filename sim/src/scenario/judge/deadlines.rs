@@ -9,6 +9,7 @@ use crate::check::{
 use crate::scenario::format::model::Model;
 use crate::scenario::format::tables::expect::Standard;
 use crate::scenario::report::Report;
+use crate::world::record::Content;
 use crate::world::{Duty, World};
 
 /// How a report names one kind of work and its counters.
@@ -57,10 +58,7 @@ pub(super) const WRITES: Names = Names {
 pub(super) struct Deadlines(Books<Stated>);
 
 impl Check for Deadlines {
-    describe!(
-        "stated deadlines are met",
-        SENT | OTHER_EVENTS | QUERIES | OPERATIONS
-    );
+    describe!("stated deadlines are met", WORK);
 
     fn observe(&mut self, seen: &Observation<'_>) -> Verdict {
         self.0.observe(seen);
@@ -134,7 +132,7 @@ impl Model {
             match books.iter_mut().find(|book| book.kind == kind) {
                 Some(book) => {
                     report.add_book(check, &names, book);
-                    self.add_remedies(book);
+                    self.add_remedies(world, book);
                     evidence.account = book.account.clone();
                 }
                 None => evidence.account.met = report.tally(names.judged).unwrap_or(0),
@@ -145,20 +143,20 @@ impl Model {
     }
 
     /// Counts a refusal as a violation, and says with each violation how a scenario accepts it.
-    fn add_remedies(&self, book: &mut Book) {
+    fn add_remedies(&self, world: &World, book: &mut Book) {
         if let Some(violation) = &mut book.account.violation {
             violation.found += EXCEPT;
         }
-        if let Some((at, first)) = book
-            .first_refusal
-            .take()
-            .filter(|_| !self.expect.allow_refusals)
+        if let Some(first) = book.refused.first().map(|&id| &world.record[id])
+            && let Content::Refused(_, why) = &first.content
+            && !self.expect.allow_refusals
         {
             let found = format!(
-                "{first}; {} were refused in the whole run. `expect.allow_refusals = true` accepts that",
-                book.refused
+                "node {} refused it: {why}; {} were refused in the whole run. `expect.allow_refusals = true` accepts that",
+                first.sender,
+                book.refused.len()
             );
-            book.account.add_unmet(at, at, found, None);
+            book.account.add_unmet(first.at, first.at, found, None);
         }
     }
 }

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use serf_core::{Event, Instant, MemberEventKind, Status};
+use serf_core::Instant;
 
 use crate::check::{Account, Check, Observation, Operation, What, describe};
 use crate::hosts::State;
 use crate::node_set::NodeSet;
 use crate::rows::grown;
 use crate::world::World;
+use crate::world::record::Marking;
 
 /// Finds the first crash that a node notices late, or never. The run goes on, so that its report has
 /// all detection times.
@@ -36,11 +37,8 @@ impl Detection {
     /// by an excepted node, or of one, meets no obligation.
     pub(super) fn account(&self, world: &World) -> Account {
         let mut ended = self.clone();
-        for (node, host) in world.hosts.iter().enumerate() {
-            if host.state == State::Down
-                && host.starts > 0
-                && let Some(observer) = self.unaware(world, node)
-            {
+        for node in world.crashed() {
+            if let Some(observer) = self.unaware(world, node) {
                 ended.missed(world, observer, node);
             }
         }
@@ -95,26 +93,18 @@ impl Detection {
     /// Returns a member that ran when `node` crashed, and still lists it as alive. A slow processor, a drifting
     /// clock or a negligible pause is no excuse.
     fn unaware(&self, world: &World, node: usize) -> Option<usize> {
-        let name = world.name(node);
-        // Another node may have taken the name over.
-        if world.index_of(name) != Some(node) || self.except.contains(node) {
-            return None;
-        }
-        (0..world.len()).find(|&observer| {
-            let host = &world.hosts[observer];
-            let member = world.node(observer).and_then(|it| it.member(name));
-            host.is_responsive()
-                && !self.except.contains(observer)
-                && !host.leaving
-                && !host.refused
-                && host.started <= world.hosts[node].ended
-                && member.is_some_and(|it| it.status() == Status::Alive)
-        })
+        let is_covered = |node| !self.except.contains(node);
+        is_covered(node).then_some(())?;
+        let mut observers = world.unaware_of(node);
+        observers.find(|&observer| world.hosts[observer].is_responsive() && is_covered(observer))
     }
 }
 
 impl Check for Detection {
-    describe!("crashes are noticed in time", STARTED | EVENTS | OPERATIONS);
+    describe!(
+        "crashes are noticed in time",
+        STARTED | MEMBER_EVENTS | OPERATIONS
+    );
 
     /// Finds the nodes that are late by less than the time between two samples, or were paused.
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
@@ -127,10 +117,7 @@ impl Check for Detection {
             }
             _ => {}
         }
-        if let What::Event(Event::Member(change)) = seen.what
-            && change.kind == MemberEventKind::Failed
-            && let Some(node) = seen.world.index_of(change.member.name())
-            && seen.world.state(node) == State::Down
+        if let Some(Marking::Detection { member: node, .. }) = seen.marking()
             && !self.except.contains(seen.node)
             && !self.except.contains(node)
         {

@@ -2,6 +2,7 @@
 //!
 //! - `checks`: which checks the expectations add to a world
 //! - `convergence`, `deadlines`, `detection`, `keys`, `marked`, `missing`: the checks of single expectations
+//! - `hindrance`: the faults that leave all nodes running, and which of them has changed a view
 //! - `evidence`: whether each expectation is met, violated or undecided
 //! - `lasting`, `sides`: the expectations about the time while a network fault lasts
 //! - `outcome`: the expectations about the end of a run
@@ -10,10 +11,11 @@
 //! - `required`: the list of requirements and their results, for reports
 
 mod checks;
-mod convergence;
+pub(super) mod convergence;
 mod deadlines;
 mod detection;
 pub(super) mod evidence;
+mod hindrance;
 mod keys;
 mod lasting;
 mod marked;

@@ -41,7 +41,7 @@ impl Live {
             let text: String = text.expect("every scenario is representable in TOML");
             toml::Value::Table(text.parse().expect("it was just written")).to_string()
         };
-        let scenario = self.recorded();
+        let scenario = self.recorded().with_resets();
         let trial = self.trial();
         let faults = faults + trial.host_faults.len();
         let work = work + trial.workloads.len();

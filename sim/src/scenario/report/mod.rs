@@ -1,9 +1,10 @@
 //! What a run measures, and the [`Report`] that holds it. Nothing here decides whether a run passes.
 //!
 //! - `recorder`, `reach`, `coverage`: record detections, the spread of events, and the features used
-//! - `fates`: records what becomes of queries, writes and messages
+//! - `fates`: records what becomes of work, including that which never arrives
 //! - `impact`: records what each side of a network fault experiences
 //! - `statistics`: the figures that summaries and baselines use
+//! - `tails`: the percentiles of latencies, including what never finished
 //! - `withheld`: those of them that the model of HashiCorp's agent cannot predict
 
 pub(super) mod coverage;
@@ -12,6 +13,7 @@ pub(super) mod impact;
 pub(super) mod reach;
 pub(super) mod recorder;
 pub(super) mod statistics;
+mod tails;
 mod withheld;
 
 use std::collections::BTreeMap;
@@ -45,7 +47,7 @@ pub struct Report {
     /// The origin of the scenario's times.
     #[serde(default)]
     pub began_at: f64,
-    /// The time to converge after the last fault ended and uplink queues drained.
+    /// The time to converge after the last fault that changed a view ended, and uplink queues drained.
     pub converged_after: Option<f64>,
     /// The time until the first node detected each crash.
     pub noticed_first: Vec<f64>,
@@ -88,6 +90,11 @@ impl From<Failure> for Wrong {
     }
 }
 
+/// The names of some of a report's [times](Report::times).
+const NOTICED: &str = "crash noticed last after";
+const DELIVERED: &str = "event delivered after";
+const ANSWERED: &str = "query answered after";
+
 /// Begins each later violation in the text of a failure.
 pub(super) const ALSO_VIOLATED: &str = ". Also violated";
 
@@ -122,9 +129,9 @@ impl Report {
     pub fn times(&self) -> [(&'static str, &[f64]); 4] {
         [
             ("crash noticed first after", &self.noticed_first),
-            ("crash noticed last after", &self.noticed_last),
-            ("event delivered after", &self.delivered_after),
-            ("query answered after", &self.answered_after),
+            (NOTICED, &self.noticed_last),
+            (DELIVERED, &self.delivered_after),
+            (ANSWERED, &self.answered_after),
         ]
     }
 
@@ -133,12 +140,7 @@ impl Report {
     pub fn numbers(&self) -> Vec<(String, f64)> {
         let totals = self.totals().into_iter();
         let mut out: Vec<_> = totals.map(|(name, n)| (name.to_owned(), n)).collect();
-        for (name, list) in self.times() {
-            let tail = TAIL.into_iter();
-            out.extend(tail.filter_map(|(label, share)| {
-                Some((format!("{name} [s], {label}"), quantile(list, share)?))
-            }));
-        }
+        out.extend(self.tails());
         for (fault, count) in &self.faults {
             out.push((fault.clone(), *count as f64));
         }

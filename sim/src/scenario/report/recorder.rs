@@ -5,9 +5,10 @@ use std::time::Duration;
 use serf_core::{Event, Instant, MemberEventKind, Status};
 
 use crate::check::{Check, Observation, Tally, What, describe};
-use crate::hosts::State;
 use crate::node_set::NodeSet;
 use crate::rows::grown;
+use crate::world::World;
+use crate::world::record::Marking;
 
 /// Records crash detection times. It never fails.
 #[derive(Debug, Clone, Default)]
@@ -31,6 +32,27 @@ impl Recorder {
     pub fn detections(&self) -> impl Iterator<Item = (Duration, Duration)> + '_ {
         self.crashes.iter().flatten().map(|it| (it.first, it.last))
     }
+
+    /// Returns the seconds until the last detection of each crash, or until now if a node has yet to notice it.
+    pub(super) fn until_all_know(&self, world: &World) -> Vec<f64> {
+        let unnoticed: NodeSet = world
+            .crashed()
+            .filter(|&node| {
+                world
+                    .unaware_of(node)
+                    .any(|peer| world.hosts[peer].is_responsive())
+            })
+            .collect();
+        let mut times = Vec::new();
+        for node in 0..world.len() {
+            let open = unnoticed.contains(node).then_some(world.hosts[node].ended);
+            let crashes = self.crashes.get(node).into_iter().flatten();
+            let closed = crashes.filter(|crash| Some(crash.crashed) != open);
+            times.extend(closed.map(|crash| crash.last));
+            times.extend(open.map(|crashed| world.now().since(crashed)));
+        }
+        times.iter().map(Duration::as_secs_f64).collect()
+    }
 }
 
 impl Check for Recorder {
@@ -48,14 +70,9 @@ impl Check for Recorder {
         {
             self.forgotten.insert(node);
         }
-        if change.kind != MemberEventKind::Failed {
-            return Ok(());
-        }
-        let node = seen.index_of(&change.member);
-        if let Some(node) = node.filter(|node| world.state(*node) == State::Down) {
-            let crashed = world.hosts[node].ended;
-            let after = seen.at.since(crashed);
-            let crashes = grown(&mut self.crashes, node);
+        if let Some(Marking::Detection { member, after }) = seen.marking() {
+            let crashed = world.hosts[member].ended;
+            let crashes = grown(&mut self.crashes, member);
             match crashes.last_mut().filter(|it| it.crashed == crashed) {
                 Some(noticed) => (noticed.last, noticed.by) = (after, noticed.by + 1),
                 None => crashes.push(Noticed {

@@ -4,7 +4,7 @@
 
 use super::fates::{MESSAGES, QUERIES, WRITES};
 use super::impact::{Impact, worst};
-use super::{INTERVENTIONS, Report, WRONG_AGAIN, WRONG_VIEWS, quantile};
+use super::{DELIVERED, INTERVENTIONS, NOTICED, Report, WRONG_AGAIN, WRONG_VIEWS};
 
 /// How a regression gate judges a statistic. Lower is always better.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -100,12 +100,12 @@ const TOTALS: &[(&str, Source, Judging)] = &[
     ),
     (
         "typical event latency [s]",
-        Source::Computed(|run| quantile(&run.delivered_after, 0.5)),
+        Source::Computed(|run| run.percentile(DELIVERED, 0.5)),
         Judging::LATENCY,
     ),
     (
         "typical detection time [s]",
-        Source::Computed(|run| quantile(&run.noticed_last, 0.5)),
+        Source::Computed(|run| run.percentile(NOTICED, 0.5)),
         Judging::TIMEOUT,
     ),
     (WRONG_AGAIN, Source::Tally, Judging::COUNT),

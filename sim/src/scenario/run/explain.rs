@@ -63,7 +63,6 @@ impl Model {
             }
         }
         if let Symptom::Event { node, .. } | Symptom::Response { node, .. } = symptom {
-            chain.note_waits();
             chain.steps.push(Step::note(failed_at, node, "is overdue"));
         }
         chain.condense();
@@ -201,7 +200,7 @@ impl<'a> Extent<'a> {
             | ("pause" | "stutter" | "starve", Some(Obstacle::Paused(node)))
             | ("block", Some(Obstacle::Blocked(node)))
             | ("slow" | "starve", Some(Obstacle::Slow(node))) => self.includes(node),
-            ("narrow", Some(Obstacle::Bandwidth)) => self.includes(step.node),
+            ("narrow", Some(Obstacle::Uplink)) => self.includes(step.node),
             ("keys" | "rotate", Some(Obstacle::Key)) => true,
             ("drift" | "slander", _) => {
                 matches!(symptom, Symptom::FalseFailure { observer, member, .. } if self.includes(observer) || self.includes(member))

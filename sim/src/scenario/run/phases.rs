@@ -10,6 +10,7 @@ use crate::check::settling_time;
 use crate::hosts::Usage;
 use crate::scenario::format::model::Model;
 use crate::scenario::format::tables::expect::Expect;
+use crate::scenario::judge::convergence::Convergence;
 use crate::scenario::judge::evidence::convergence;
 use crate::scenario::judge::verdict::Ending;
 use crate::scenario::report::{Report, WRONG_AGAIN, count};
@@ -92,7 +93,9 @@ impl Model {
             let deadline = troubled.max(calm) + allowed;
             let before = run.passed();
             if let Some(took) = run.converge(deadline.saturating_sub(before))? {
-                run.report.converged_after = Some((before - calm).as_secs_f64() + took);
+                let after_last_fault = (before - calm).as_secs_f64() + took;
+                let after_change = Convergence::time(run.world).map(|time| time.as_secs_f64());
+                run.report.converged_after = Some(after_change.unwrap_or(after_last_fault));
                 break;
             }
         }

@@ -6,7 +6,6 @@ use crate::check::{Check, Queries};
 use crate::hosts::Usage;
 use crate::scenario::format::fault::AtCall;
 use crate::scenario::report::reach::Reach;
-use crate::scenario::report::recorder::Recorder;
 use crate::scenario::report::{Report, WRONG_VIEWS, count};
 use crate::world::{Truth, World};
 
@@ -56,10 +55,7 @@ pub(super) fn fill(report: &mut Report, world: &World, joining: Usage) {
     }
     count_own_sockets(report, world);
     report.add_mechanisms();
-    if let Some(recorder) = world.find_check::<Recorder>() {
-        report.noticed_first = seconds(recorder.detections().map(|it| it.0).collect());
-        report.noticed_last = seconds(recorder.detections().map(|it| it.1).collect());
-    }
+    report.add_detections(world);
     if let Some(reach) = world.find_check::<Reach>() {
         let (times, short) = reach.times(world);
         report.delivered_after = seconds(times);

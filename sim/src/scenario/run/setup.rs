@@ -44,10 +44,7 @@ impl Model {
             .check(Reach::default());
         // Random scenarios differ in their work, so its figures would compare nothing.
         let is_random = self.expect.audit && self.expect.lenient;
-        let mut work = self.work.iter();
-        let has_other_work =
-            self.has_queries() || work.any(|it| it.state.is_some() || it.message.is_some());
-        if has_other_work && !is_random {
+        if self.offers_work() && !is_random {
             builder = builder.check(Fates::default());
         }
         builder = self.with_checks(builder);

@@ -34,9 +34,14 @@ fn tree(text: &str) -> DeValue<'_> {
 }
 
 impl Model {
+    /// Returns the fields as TOML. Unlike a file, it is read without a change to any of them.
+    fn fields(&self) -> String {
+        toml::to_string(self).expect("every scenario is representable in TOML")
+    }
+
     /// Returns the keys that can be removed, such as `hosts`, `fault.2` or `config.gossip_nodes`, outermost first.
     pub(super) fn keys(&self) -> Vec<String> {
-        let text = self.to_toml();
+        let text = self.fields();
         let root = tree(&text);
         let mut keys = Vec::new();
         let mut queue = VecDeque::from([(String::new(), &root)]);
@@ -83,8 +88,8 @@ impl Model {
     }
 
     /// Returns the scenario without a key, unless it lacks the key or needs it.
-    pub(super) fn without(&self, key: &str) -> Option<Self> {
-        let text = self.to_toml();
+    pub(in crate::scenario) fn without(&self, key: &str) -> Option<Self> {
+        let text = self.fields();
         let mut root = tree(&text);
         remove(&mut root, key)?;
         // Each kind of deserialiser compiles its own copy of the model's code, so this is the parser's kind.

@@ -100,7 +100,8 @@ impl<'a> Bench<'a> {
     }
 
     pub(super) fn has_other_faults(&self) -> bool {
-        !self.trial.faults.is_empty()
+        let mut faults = self.trial.faults.iter();
+        faults.any(|fault| !self.trial.is_negligible(fault))
     }
 
     pub(super) fn world(&mut self) -> Result<World, Failure> {

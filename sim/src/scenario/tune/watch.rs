@@ -6,6 +6,7 @@ use serf_core::{Dissemination, Event, Instant, Member, MemberEventKind, Name, St
 
 use crate::World;
 use crate::check::{Check, Observation, Verdict, What, describe};
+use crate::world::record::Marking;
 
 /// All nodes' suspicions of one incarnation of a member.
 #[derive(Debug, Clone)]
@@ -82,8 +83,9 @@ impl Watch {
         let suspicion = &mut self.suspicions[index];
         if suspicion.failed.is_none() {
             let host = &seen.world.hosts[suspicion.member];
+            let is_running = matches!(seen.marking(), Some(Marking::False { .. }));
             suspicion.failed = Some(seen.at);
-            suspicion.is_false = host.is_up() && !host.leaving && host.started <= suspicion.began;
+            suspicion.is_false = is_running && host.started <= suspicion.began;
         }
         Some(())
     }

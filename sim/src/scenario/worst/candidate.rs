@@ -22,7 +22,7 @@ const SLOTS: usize = 12;
 /// Faults begin in the first half of a run, so that there is time to see their effect.
 const STARTS: usize = 9;
 
-/// The shortest scenario that leaves time to detect a crash and to recover.
+/// A shorter scenario is extended to this, which leaves time to detect a crash and to recover.
 const LEAST_LASTS: Duration = Duration::from_secs(60);
 
 const MAX_STRIKES: usize = 4;
@@ -81,13 +81,10 @@ fn some_of(rng: &mut ChaCha8Rng, mut all: Vec<usize>, count: usize) -> Vec<usize
 
 impl Space {
     pub(super) fn new(model: &Model, figure: Figure, budget: Budget) -> Result<Self, Invalid> {
-        if model.lasts.0 < LEAST_LASTS {
-            return Err(Invalid::new(
-                "lasts",
-                model.lasts,
-                "1m or more for a search",
-            ));
-        }
+        let model = &Model {
+            lasts: model.lasts.max(Span(LEAST_LASTS)),
+            ..model.clone()
+        };
         let slot = Duration::from_secs(model.lasts.0.as_secs() * 2 / 3 / SLOTS as u64);
         let (calm, victim) = model.prepared_for(figure, slot * SLOTS as u32);
         calm.validate()?;

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::time::Duration;
 
 use serde::Serialize;
+use serf_core::Instant;
 
 use super::gauge::Gauge;
 use crate::node_set::NodeSet;
@@ -13,15 +14,16 @@ use crate::scenario::format::tables::expect::Expect;
 use crate::scenario::format::values::nodes::Nodes;
 use crate::scenario::format::values::units::Span;
 use crate::scenario::format::work::{Event, Work};
+use crate::scenario::judge::convergence::Convergence;
 
 /// A figure of a run. Higher is worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Figure {
-    /// The seconds from the end of the last fault until the last change of a view.
+    /// The seconds from the end of the last fault that changed a view until the last change of a view.
     Convergence,
     /// The most seconds for which a node listed a crashed member as alive.
     Detection,
-    /// The most seconds that an event took from its sender to a node.
+    /// The most seconds that an event took from its sender to a node. One that is refused never arrives.
     EventLatency,
     /// How often a node marked a running member as failed.
     FalseFailures,
@@ -70,7 +72,7 @@ impl Model {
     /// Runs the scenario with its own seed, and returns the figure. Returns `None` if the run had nothing
     /// to measure, or once `goes_on` returns `false`.
     ///
-    /// The checks are off, because a violation would end the run before the figure is known.
+    /// The checks and expectations are off, because a violation would end the run before the figure is known.
     pub fn measure(
         &self,
         figure: Figure,
@@ -83,16 +85,21 @@ impl Model {
             Figure::Detection => self.nodes_among(among, |fault| !stops_nodes(fault)),
             _ => observers.clone(),
         };
-        let gauge = Box::new(Gauge::new(figure, observers, subjects));
-        let mut world = self.world(self.seed, vec![gauge]).ok()?;
+        let gauge = Gauge::new(figure, observers, subjects, !self.expect.allow_refusals);
+        let model = Self {
+            expect: Expect::default(),
+            ..self.clone()
+        };
+        let mut world = model.world(self.seed, vec![Box::new(gauge)]).ok()?;
         world.go_on_with_only(Gauge::NAME);
-        let (report, world) = self.run_world(self.seed, Ok(world), &mut |_| goes_on());
+        let (report, world) = model.run_world(self.seed, Ok(world), &mut |_| goes_on());
         if report.stopped || !self.has_begun(&report) {
             return None;
         }
         let began = Duration::from_secs_f64(report.began_at);
-        let gauge = world.find_check::<Gauge>()?;
-        gauge.reading(&world, began, began + self.calm_from())
+        let last_fault = Instant::ZERO + began + model.converging_from();
+        let calm = Convergence::origin(&world).unwrap_or(last_fault);
+        world.find_check::<Gauge>()?.reading(&world, began, calm)
     }
 
     /// Returns the nodes that a figure covers, if only the faults that `counts` accepts touch a node.
@@ -110,18 +117,15 @@ impl Model {
         nodes
     }
 
-    /// Returns the scenario without its expectations, and with a crash or with events if the figure needs them.
+    /// Returns the scenario with a crash or with events if the figure needs them.
     /// Also returns the node that it has chosen to crash. `window` is the time in which faults are added.
     pub(super) fn prepared_for(&self, figure: Figure, window: Duration) -> (Self, Option<usize>) {
         let mut model = self.clone();
-        model.expect = Expect {
-            unchecked: self.expect.unchecked.clone(),
-            ..Expect::default()
-        };
         let mut victim = None;
         if figure == Figure::Detection && !self.faults.iter().any(stops_nodes) {
             let last = self.cluster.nodes - self.cluster.late - 1;
             victim = Some(last);
+            model.expect.down_at_end = self.expect.down_at_end.map(|down| down + 1);
             model.faults.push(Fault {
                 at: Span(window / 2),
                 power_off: Some(Affected {

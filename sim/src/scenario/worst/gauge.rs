@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use serf_core::{Event, Instant, MemberEvent, MemberEventKind, Status};
+use serf_core::{Event, Instant, MemberEventKind};
 
 use super::figure::{Figure, Reading};
-use crate::check::{Check, Ledger, Observation, Operation, Receipt, Verdict, What, describe};
+use crate::check::{Check, Observation, Operation, Verdict, What, WorkKind, describe};
 use crate::node_set::NodeSet;
+use crate::world::record::{Marking, Progress};
 use crate::world::{Truth, World};
 
 /// Measures a figure. It never fails.
@@ -19,7 +20,9 @@ pub(super) struct Gauge {
     subjects: NodeSet,
     /// The subjects that have crashed, and have not started since.
     crashed: NodeSet,
-    ledger: Ledger,
+    /// Whether an event that its sender refuses counts as one that never arrives.
+    counts_refusals: bool,
+    first_refusal: Option<Instant>,
     /// The longest detection or delivery so far.
     longest: Option<Duration>,
     false_failures: u64,
@@ -32,13 +35,19 @@ pub(super) struct Gauge {
 impl Gauge {
     pub(super) const NAME: &str = "the figure of a search is measured";
 
-    pub(super) fn new(figure: Figure, observers: NodeSet, subjects: NodeSet) -> Self {
+    pub(super) fn new(
+        figure: Figure,
+        observers: NodeSet,
+        subjects: NodeSet,
+        counts_refusals: bool,
+    ) -> Self {
         Self {
             figure,
             observers,
             subjects,
             crashed: NodeSet::default(),
-            ledger: Ledger::default(),
+            counts_refusals,
+            first_refusal: None,
             longest: None,
             false_failures: 0,
             last_change: Instant::ZERO,
@@ -46,14 +55,9 @@ impl Gauge {
         }
     }
 
-    /// Returns the figure at the end of a run. The scenario's times count from `began`, and its last fault
-    /// ended at `calm`.
-    pub(super) fn reading(
-        &self,
-        world: &World,
-        began: Duration,
-        calm: Duration,
-    ) -> Option<Reading> {
+    /// Returns the figure at the end of a run. The scenario's times count from `began`, and its convergence
+    /// from `calm`.
+    pub(super) fn reading(&self, world: &World, began: Duration, calm: Instant) -> Option<Reading> {
         self.observers.iter().next()?;
         let reading = |value, is_open| Some(Reading { value, is_open });
         match self.figure {
@@ -66,7 +70,7 @@ impl Gauge {
                 } else {
                     self.last_change
                 };
-                reading(end.since(Instant::ZERO + calm).as_secs_f64(), is_open)
+                reading(end.since(calm).as_secs_f64(), is_open)
             }
             Figure::Detection => {
                 let crashed = self.crashed.iter();
@@ -74,12 +78,14 @@ impl Gauge {
             }
             Figure::EventLatency => {
                 // An event can be lost with its sender.
-                let awaited = self.ledger.events.iter().filter(|event| {
+                let awaited = world.record.ledger.events.iter().filter(|event| {
                     let mut lacking = event.lacking(world);
-                    world.is_up_since(event.sender, event.at)
+                    self.subjects.contains(event.sender)
+                        && world.is_up_since(event.sender, event.at)
                         && lacking.any(|node| self.observers.contains(node))
                 });
-                self.longest_with(awaited.map(|event| world.now().since(event.at)))
+                let offered = awaited.map(|event| event.at).chain(self.first_refusal);
+                self.longest_with(offered.map(|at| world.now().since(at)))
             }
             Figure::FalseFailures => reading(self.false_failures as f64, false),
             Figure::Traffic => {
@@ -107,36 +113,23 @@ impl Gauge {
 
     /// Returns the time since a node crashed, if an observer has listed it as alive ever since.
     fn unnoticed_for(&self, world: &World, node: usize) -> Option<Duration> {
-        let crashed = world.hosts[node].ended;
-        let is_unaware = |observer: usize| {
-            let view = world.node(observer).filter(|_| observer != node);
-            let member = view.and_then(|view| view.member(world.name(node)));
-            world.is_up_since(observer, crashed)
-                && member.is_some_and(|member| member.status() == Status::Alive)
-        };
-        let mut observers = self.observers.iter();
-        observers
-            .any(is_unaware)
-            .then(|| world.now().since(crashed))
+        let is_unnoticed = world
+            .unaware_of(node)
+            .any(|peer| self.observers.contains(peer));
+        is_unnoticed.then(|| world.now().since(world.hosts[node].ended))
     }
 
-    fn on_member_event(&mut self, seen: &Observation<'_>, change: &MemberEvent) {
-        if !matches!(change.kind, MemberEventKind::Update | MemberEventKind::Reap) {
-            self.last_change = seen.at;
-        }
-        let subject = seen
-            .index_of(&change.member)
-            .filter(|&node| change.kind == MemberEventKind::Failed && self.subjects.contains(node));
-        let Some(subject) = subject else {
-            return;
-        };
-        let host = &seen.world.hosts[subject];
-        if self.crashed.contains(subject) {
-            if seen.world.is_up_since(seen.node, host.ended) {
-                self.longest = self.longest.max(Some(seen.at.since(host.ended)));
+    fn on_marking(&mut self, seen: &Observation<'_>, marking: Marking) {
+        match marking {
+            Marking::Detection { member, after } => {
+                let crashed = seen.world.hosts[member].ended;
+                if self.crashed.contains(member) && seen.world.is_up_since(seen.node, crashed) {
+                    self.longest = self.longest.max(Some(after));
+                }
             }
-        } else if host.is_up() && !host.leaving {
-            self.false_failures += 1;
+            Marking::False { member } => {
+                self.false_failures += u64::from(self.subjects.contains(member));
+            }
         }
     }
 
@@ -150,31 +143,33 @@ impl Gauge {
                 self.longest = self.longest.max(self.unnoticed_for(seen.world, seen.node));
             }
             What::Event(Event::Member(change)) if self.observers.contains(seen.node) => {
-                self.on_member_event(seen, change);
+                if !matches!(change.kind, MemberEventKind::Update | MemberEventKind::Reap) {
+                    self.last_change = seen.at;
+                }
+                if let Some(marking) = seen.marking() {
+                    self.on_marking(seen, marking);
+                }
             }
             _ => {}
         }
     }
 
     fn observe_events(&mut self, seen: &Observation<'_>) {
-        match seen.what {
-            What::Sent {
-                ltime,
-                name,
-                payload,
-            } if self.subjects.contains(seen.node) => {
-                self.ledger.send(seen, ltime, name, payload);
+        for (_, item, progress) in seen.steps() {
+            if item.kind() != WorkKind::Event || !self.subjects.contains(item.sender) {
+                continue;
             }
-            What::Event(Event::User(event)) if self.observers.contains(seen.node) => {
-                if let Receipt::InOrder(id) | Receipt::Late(id, _) =
-                    self.ledger.deliver(seen, event)
-                    && seen.world.is_up_since(seen.node, self.ledger.events[id].at)
-                {
-                    let took = seen.at.since(self.ledger.events[id].at);
-                    self.longest = self.longest.max(Some(took));
+            match progress {
+                Progress::Offered if item.was_refused() && self.counts_refusals => {
+                    self.first_refusal.get_or_insert(item.at);
                 }
+                Progress::Reached(node)
+                    if self.observers.contains(node) && seen.world.is_up_since(node, item.at) =>
+                {
+                    self.longest = self.longest.max(Some(seen.at.since(item.at)));
+                }
+                _ => {}
             }
-            _ => {}
         }
     }
 }

@@ -58,7 +58,7 @@ impl Search {
     /// Begins a search for faults to add to a scenario.
     ///
     /// # Errors
-    /// Fails if the scenario is too short, or has too few members or zones for the budget.
+    /// Fails if the scenario has too few members or zones for the budget.
     pub fn new(model: &Model, goal: Goal, seed: u64) -> Result<Self, Invalid> {
         Ok(Self {
             space: Space::new(model, goal.figure, goal.budget)?,
@@ -70,7 +70,7 @@ impl Search {
         })
     }
 
-    /// Returns the scenario that faults are added to. It has no expectations, and has a crash or events
+    /// Returns the scenario that faults are added to. It lasts a minute at least, and has a crash or events
     /// if the figure needs them.
     #[must_use]
     pub fn calm(&self) -> &Model {

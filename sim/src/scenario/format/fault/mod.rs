@@ -187,7 +187,7 @@ faults! {
     "translate" translate: Affected as Translate,
     /// Blocks traffic between two sets of nodes.
     "partition" partition: Partition as Partition,
-    /// Replaces the properties of the whole network.
+    /// Changes the properties of the whole network.
     "network" network: Network as Network,
     /// Restarts nodes under the same names at new addresses.
     "move" relocate: Affected as Move,

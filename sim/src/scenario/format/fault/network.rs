@@ -1,4 +1,4 @@
-//! `network`: replaces the properties of the whole network.
+//! `network`: changes the properties of the whole network.
 
 use super::{Case, Course, Kind};
 use crate::Op;

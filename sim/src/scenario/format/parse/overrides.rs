@@ -44,7 +44,11 @@ pub(in crate::scenario) fn parse(text: &str, overrides: &[(&str, &str)]) -> Resu
     check_forms(&root, read)?;
     resolved.as_ref().map_err(Invalid::clone)?;
     let wording = Wording::of(text, selections);
-    let model = read(root).map(|model| Model { wording, ..model });
+    let model = read(root.clone()).map(|mut model| {
+        model.wording = wording;
+        model.inherit_network(root.get_ref());
+        model
+    });
     model.map_err(|mut error| {
         // Show the source location only for errors that also occur without the overrides.
         match overrides.is_empty() {

@@ -11,6 +11,8 @@ pub struct Wording {
     /// What the export of a real cluster has left out.
     pub not_carried_over: Vec<String>,
     pub(in crate::scenario) selections: Vec<Selection>,
+    /// The ways in which the file may not mean what its author thinks.
+    pub(in crate::scenario) warnings: Vec<String>,
 }
 
 /// A selection by name, tag or region.
@@ -35,6 +37,7 @@ impl Wording {
         Self {
             not_carried_over: items.map(str::to_owned).collect(),
             selections,
+            warnings: Vec::new(),
         }
     }
 

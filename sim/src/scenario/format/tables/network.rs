@@ -89,7 +89,35 @@ pub struct Network {
     /// Regions and the latency between them; see [`Regions`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub regions: Option<Distances>,
+    /// In the file of a fault: whether the keys that it leaves out have their defaults, and not the values of the
+    /// scenario's network. A parsed fault has all its values, and never sets this.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reset: bool,
 }
+
+/// Defines the operations on each key that a fault can change for a link.
+macro_rules! link_keys {
+    ($($key:ident),*) => {
+        impl Network {
+            /// Returns the keys of a link in which two networks differ.
+            pub(in crate::scenario) fn differences(&self, other: &Self) -> Vec<&'static str> {
+                let all = [$((stringify!($key), self.$key != other.$key)),*];
+                all.into_iter().filter_map(|(key, differs)| differs.then_some(key)).collect()
+            }
+
+            /// Copies those keys from another network.
+            pub(in crate::scenario) fn copy(&mut self, keys: &[&str], from: &Self) {
+                $(if keys.contains(&stringify!($key)) {
+                    self.$key = from.$key;
+                })*
+            }
+        }
+    };
+}
+
+link_keys!(
+    latency, loss, burst, duplicate, reorder, reorder_by, flip, truncate, replay, sever, mtu
+);
 
 impl Network {
     pub(in crate::scenario) fn link(&self) -> Link {
@@ -159,6 +187,9 @@ impl Network {
         let wrong = |field: &str, value: String, accepted: &str| {
             Err(Invalid::new(&format!("{key}.{field}"), value, accepted))
         };
+        if self.reset {
+            return wrong("reset", true.to_string(), "none outside a fault");
+        }
         if let (Some(by), true) = (self.reorder_by, self.reorder == Share::default()) {
             return wrong("reorder_by", by.to_string(), "none without `reorder`");
         }

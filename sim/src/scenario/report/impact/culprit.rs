@@ -5,7 +5,7 @@ use std::time::Duration;
 use serf_core::Instant;
 
 use crate::check::{Journey, WorkKind};
-use crate::world::Symptom;
+use crate::world::{Symptom, World};
 
 /// What a figure counts.
 #[derive(Debug, Clone, Copy)]
@@ -29,13 +29,14 @@ impl Culprit {
     pub(super) fn among<'a>(
         mut journeys: impl Iterator<Item = &'a Journey>,
         deadline: Option<Duration>,
-        now: Instant,
+        world: &World,
     ) -> Option<Self> {
+        let now = world.now();
         let is_late = |journey: &Journey| deadline.is_some_and(|most| journey.longest > most);
         let first = journeys.find(|journey| journey.is_open() || is_late(journey))?;
         Some(Self {
             at: deadline.map_or(now, |most| now.min(first.sent + most)),
-            symptom: first.symptom(),
+            symptom: first.symptom(world),
         })
     }
 }

@@ -51,23 +51,37 @@ pub struct Figures {
 
 /// The time that each operation took. It is infinite for one that was incomplete when the run ended.
 #[derive(Debug, Clone, Default)]
-pub struct Latencies(pub(super) Vec<f64>);
+pub struct Latencies {
+    pub(super) complete: Vec<f64>,
+    /// For how long each of the others had waited by then.
+    pub(super) incomplete: Vec<f64>,
+}
 
 impl Latencies {
     /// Returns a quantile, or `None` if there was no operation.
     #[must_use]
     pub fn quantile(&self, share: f64) -> Option<f64> {
-        quantile(&self.0, share)
+        let never = vec![f64::INFINITY; self.incomplete.len()];
+        quantile(&[&self.complete[..], &never].concat(), share)
     }
 
     /// Returns the share of the operations that completed, or `None` if there was none.
     #[must_use]
     pub fn completed(&self) -> Option<f64> {
-        share(self.0.len() - self.incomplete(), self.0.len())
+        share(self.complete.len(), self.count())
     }
 
-    fn incomplete(&self) -> usize {
-        self.0.iter().filter(|time| time.is_infinite()).count()
+    /// Returns the longest time. An operation that is incomplete counts until the end of the run.
+    pub(super) fn longest(&self) -> Option<f64> {
+        self.complete
+            .iter()
+            .chain(&self.incomplete)
+            .copied()
+            .reduce(f64::max)
+    }
+
+    fn count(&self) -> usize {
+        self.complete.len() + self.incomplete.len()
     }
 }
 
@@ -82,8 +96,8 @@ impl Serialize for Latencies {
         }
         let finite = |share| self.quantile(share).filter(|time| time.is_finite());
         let summary = Summary {
-            count: self.0.len(),
-            incomplete: self.incomplete(),
+            count: self.count(),
+            incomplete: self.incomplete.len(),
             median: finite(0.5),
             max: finite(1.0),
         };

@@ -79,6 +79,12 @@ impl Impact {
         }
     }
 
+    /// Returns the names and the nodes of the sides of a scenario's first network fault.
+    pub(in crate::scenario) fn first_sides(model: &Model, seed: u64) -> Vec<(String, Vec<usize>)> {
+        let first = Episode::all(model, seed).into_iter().next();
+        first.map(|episode| episode.sides).unwrap_or_default()
+    }
+
     /// Returns the figures of each fault, side and period of a run. It is empty without network faults.
     #[must_use]
     pub fn sides(world: &World) -> Vec<Side> {
@@ -155,14 +161,17 @@ impl Impact {
             share(reached, reached + waiting)
         };
         let latencies = |kind| {
-            let times = journeys(kind).map(|journey| {
-                if journey.is_open() {
-                    f64::INFINITY
-                } else {
-                    journey.longest.as_secs_f64()
-                }
-            });
-            Latencies(times.collect())
+            let (open, closed): (Vec<_>, Vec<_>) = journeys(kind).partition(|it| it.is_open());
+            let waits = open
+                .iter()
+                .map(|journey| world.now().since(journey.sent).as_secs_f64());
+            Latencies {
+                complete: closed
+                    .iter()
+                    .map(|journey| journey.longest.as_secs_f64())
+                    .collect(),
+                incomplete: waits.collect(),
+            }
         };
         Some(Figures {
             seconds,
@@ -209,7 +218,7 @@ impl Impact {
         match subject {
             Subject::Work(kind) => {
                 let journeys = impact.journeys(kind, interval, &nodes);
-                Culprit::among(journeys, deadline, world.now())
+                Culprit::among(journeys, deadline, world)
             }
             Subject::FalseFailures => {
                 let seen = impact.seen.get(interval)?;
@@ -308,7 +317,7 @@ fn count_unreachable(world: &World, graph: &Graph, seen: &mut Vec<Seen>) {
 }
 
 impl Check for Impact {
-    describe! { "the impact of network faults", STARTED | MEMBER_EVENTS | OTHER_EVENTS | SENT | QUERIES | OPERATIONS }
+    describe! { "the impact of network faults", WORK | MEMBER_EVENTS }
 
     fn observe(&mut self, seen: &Observation<'_>) -> Result<(), String> {
         match seen.what {

@@ -42,9 +42,9 @@ impl Report {
                 .reduce(f64::max)
         });
         add(TYPICAL_EVENT, |side| side.events.quantile(0.5));
-        add(EVENT, |side| slowest(&side.events));
-        add(WRITE, |side| slowest(&side.writes));
-        add(MESSAGE, |side| slowest(&side.messages));
+        add(EVENT, |side| side.events.longest());
+        add(WRITE, |side| side.writes.longest());
+        add(MESSAGE, |side| side.messages.longest());
     }
 
     /// Returns one of those figures.
@@ -56,10 +56,4 @@ impl Report {
 /// Returns the per cent that a share lacks of the whole.
 fn missing(share: f64) -> f64 {
     (1.0 - share) * 100.0
-}
-
-/// Returns the longest time of the work that arrived.
-fn slowest(latencies: &Latencies) -> Option<f64> {
-    let times = latencies.0.iter().copied();
-    times.filter(|time| time.is_finite()).reduce(f64::max)
 }

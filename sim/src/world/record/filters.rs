@@ -7,7 +7,7 @@ use crate::node_set::NodeSet;
 use crate::world::World;
 
 /// Returns those of `nodes` that pass the filters of a query now.
-pub(crate) fn addressed(
+pub(super) fn addressed(
     world: &World,
     params: &QueryParams,
     nodes: impl Iterator<Item = usize>,

@@ -1,4 +1,4 @@
-//! A record of every accepted user event and of the nodes that delivered it.
+//! The nodes that have delivered each accepted user event, or reported it as missed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -9,18 +9,18 @@ use std::time::Duration;
 use serf_core::{Instant, LamportTime, UserEvent};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::check::Observation;
+use super::item::WorkId;
 use crate::node_set::NodeSet;
-use crate::world::{Symptom, World};
+use crate::world::{Observation, Symptom, World};
 
 /// The number of gossiped events that a node keeps for repair.
 const REPAIRED_GOSSIP: usize = 512;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ledger {
-    /// In sending order. An event's id is its index.
+    /// In sending order. Equal events that gossip merges have one entry.
     pub(crate) events: Vec<Sent>,
-    /// Lamport time, content hash and id of each event.
+    /// Lamport time, content hash and position of each entry.
     index: BTreeSet<(LamportTime, u64, usize)>,
     /// The newest event of each sender and start count.
     newest: BTreeMap<(usize, u64), usize>,
@@ -28,6 +28,8 @@ pub(crate) struct Ledger {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sent {
+    /// In a world's record: the event, and those that were merged with it.
+    pub(crate) items: Vec<WorkId>,
     pub(crate) at: Instant,
     pub(crate) sender: usize,
     /// The events that the same run of the sender sent before and after this one.
@@ -57,25 +59,26 @@ pub(crate) struct Sent {
     last: Instant,
 }
 
-/// How a delivery relates to the events that were sent.
-#[derive(Debug, Clone, Copy)]
+/// How a delivery relates to the events that were sent, by their positions in the ledger.
+#[derive(Debug, Clone, Copy, Default)]
 pub(crate) enum Receipt {
     InOrder(usize),
     /// The node had already delivered the second event, a newer one of the same sender.
     Late(usize, usize),
     Duplicate(usize),
+    #[default]
     NeverSent,
 }
 
 impl Ledger {
-    /// Records an accepted event and returns its id, or `None` if gossip merges it with an equal one.
+    /// Records an accepted event. Returns its position, and `false` if gossip merges it with the equal one there.
     pub(crate) fn send(
         &mut self,
         seen: &Observation<'_>,
         ltime: LamportTime,
         name: &str,
         payload: &[u8],
-    ) -> Option<usize> {
+    ) -> (usize, bool) {
         let world = seen.world;
         let sender = seen.node;
         let at = seen.at;
@@ -85,7 +88,7 @@ impl Ledger {
         if let Some(equal) = equal {
             self.events[equal].ambiguous = true;
             if !tree_only {
-                return None;
+                return (equal, false);
             }
         }
         let cluster = world.cluster_of(sender);
@@ -112,7 +115,14 @@ impl Ledger {
             last: at,
             ..Sent::default()
         });
-        Some(id)
+        (id, true)
+    }
+
+    /// Returns the events that have the time, the name and the payload of one that is delivered.
+    pub(super) fn equal_to(&self, event: &UserEvent) -> impl Iterator<Item = WorkId> + Clone {
+        let hash = identity(event.ltime, &event.name, &event.payload);
+        let entries = self.matching(event.ltime, hash);
+        entries.flat_map(|id| self.events[id].items.iter().copied())
     }
 
     fn matching(&self, ltime: LamportTime, hash: u64) -> impl Iterator<Item = usize> + Clone {
