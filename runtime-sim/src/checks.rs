@@ -61,7 +61,7 @@ pub(crate) fn conclude<S: 'static>(
     world: &mut World,
 ) -> Result<(), Failure> {
     const EXPECTED: &str = "the check after healing runs";
-    for check in checks {
+    for (nth, check) in checks.into_iter().enumerate() {
         if world.healed_since().is_none() {
             let found = "a fault still lasts when the scenario ends";
             return Err(world.failure(EXPECTED, found.to_owned()));
@@ -72,6 +72,9 @@ pub(crate) fn conclude<S: 'static>(
         world.run_until_converged(settling.unwrap_or(CHECK_LIMIT))?;
         // The check would not see a process that has exited meanwhile.
         await_restarts(test, world)?;
+        if nth == 0 {
+            test.borrow_mut().begin_checks(world)?;
+        }
         let services = test.borrow_mut().bridge.services(world);
         if let Some(late) = services.iter().find(|it| it.state.get().is_none()) {
             let found = format!("the service of {} has not started", late.handle.name());
@@ -150,6 +153,19 @@ pub(crate) struct Test<S> {
 }
 
 impl<S: 'static> Test<S> {
+    /// Fails a sweep in which a service has taken itself out of the sight of the checks after healing.
+    fn begin_checks(&mut self, world: &World) -> Result<(), Failure> {
+        let Some(node) = self.bridge.begin_checks().filter(|_| self.is_strict) else {
+            return Ok(());
+        };
+        let found = format!(
+            "the service of {} has stopped its node without being asked to, so no check sees it. If \
+             that is intended, call `allow_exit`",
+            world.name(node)
+        );
+        Err(world.failure(CONCLUSIVE, found))
+    }
+
     /// Judges a check that has looked for services by name, and never found one.
     fn check_lookups(&self, lookups: &Lookups, world: &World) -> Result<(), Failure> {
         let missed = lookups.missed.borrow();

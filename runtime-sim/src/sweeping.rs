@@ -126,8 +126,8 @@ impl Sweep {
     /// # Errors
     /// Returns the failure of the lowest seed. A seed also fails if two of its runs differ, or if anything in it
     /// panics, even if that is caught. Unlike [`Simulation::run`], a sweep also fails if a handle outlives its run,
-    /// or a check looks only for nodes that are down. If all seeds pass, it fails for an event of
-    /// [`sometimes`](Self::sometimes) that none of them had.
+    /// a check looks only for nodes that are down, or a service has stopped its node unasked before the checks after
+    /// healing. If all seeds pass, it fails for an event of [`sometimes`](Self::sometimes) that none of them had.
     ///
     /// # Panics
     /// Panics if an environment variable is malformed, there is no seed to run, or a file of the

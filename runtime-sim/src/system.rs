@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+#[cfg(feature = "tokio")]
+use serf_io::simulated::{Host, TemporaryFailure};
 use serf_runtime::hosted::Clocks as _;
 use serf_sim_libc::Entered;
 
@@ -160,6 +162,20 @@ impl serf_sim_libc::System for System {
 
     fn resolve(&self, name: &str) -> Option<io::Result<IpAddr>> {
         self.simulates_std.get().then(|| {
+            // The lookups of a node on tokio also meet faults.
+            #[cfg(feature = "tokio")]
+            if let Some(host) = Host::running() {
+                return host.look_up(name).map_err(|error| {
+                    let is_temporary = error
+                        .get_ref()
+                        .is_some_and(|it| it.is::<TemporaryFailure>());
+                    if is_temporary {
+                        io::ErrorKind::TimedOut.into()
+                    } else {
+                        error
+                    }
+                });
+            }
             let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
             let own = (name == "localhost").then_some(Ipv4Addr::LOCALHOST.into());
             let found = own.or_else(|| names.get(name).copied());

@@ -13,13 +13,15 @@ use crate::wakers::TaskId;
 
 const STAYS: &str = "no process exits unless it is asked to";
 
-/// Both maps are by node index.
+/// The maps are by node index.
 #[derive(Debug, Default)]
 pub(super) struct Supervisors {
     /// When each process that is down starts again.
     due: BTreeMap<usize, Instant>,
     /// Why each process last exited.
     reasons: BTreeMap<usize, String>,
+    /// Whether the checks after healing have begun, which can await the stop of a node.
+    are_checks_running: bool,
 }
 
 impl Supervisors {
@@ -106,9 +108,11 @@ impl Bridge {
     /// Returns `true` if the scenario or the test wants the process to end, or has stopped its node.
     fn is_asked_to_stop(&self, node: usize, world: &mut World) -> bool {
         let instance = self.instances.get(&node);
+        let has_stopped = instance.is_some_and(|it| it.hosted.is_none());
         self.stop_requests.contains_key(&node)
             || instance.is_some_and(|it| it.history.is_stop_request_own == Some(false))
             || self.is_node_taken_away(node, world)
+            || has_stopped && self.supervisors.are_checks_running
     }
 
     /// Returns `true` if a node stops or has stopped, and its service has not asked for that.
@@ -119,6 +123,20 @@ impl Bridge {
         (has_stopped || world.process(node).is_leaving()) && !has_asked
     }
 
+    /// Begins the checks after healing. Returns a host that they will not see, because its service has stopped its
+    /// own node without being asked to.
+    pub(crate) fn begin_checks(&mut self) -> Option<usize> {
+        self.supervisors.are_checks_running = true;
+        let mut instances = self.instances.iter();
+        let (node, _) = instances.find(|&(&node, instance)| {
+            instance.hosted.is_none()
+                && instance.history.has_asked_to_stop
+                && instance.history.is_stop_request_own != Some(false)
+                && !self.programs.on(node).may_exit
+        })?;
+        Some(*node)
+    }
+
     /// Returns a host whose process has exited and has yet to start again, with its supervisor's delay and the
     /// reason of that exit.
     pub(crate) fn restarting(&self) -> Option<(usize, Duration, String)> {
@@ -126,7 +144,7 @@ impl Bridge {
             let service = self.instances.get(node).and_then(|it| it.service.as_ref());
             service.is_some_and(|it| it.state.get().is_none())
         };
-        let Supervisors { due, reasons } = &self.supervisors;
+        let Supervisors { due, reasons, .. } = &self.supervisors;
         let (&node, reason) = reasons
             .iter()
             .find(|(node, _)| due.contains_key(node) || is_starting(node))?;

@@ -5,7 +5,7 @@ use std::future::pending;
 use std::rc::Rc;
 
 use serf_io::fs;
-use serf_sim_runtime::{Handle, Result, Simulation};
+use serf_sim_runtime::{Handle, Result, Simulation, Sweep};
 use tokio::time::sleep;
 
 use super::{SECOND, assert_mentions, scenario, seconds};
@@ -76,6 +76,36 @@ fn an_exit_that_the_scenario_or_a_check_has_asked_for_is_no_failure() {
         Ok(())
     });
     asking.run(&scenario(1, ""), 0).unwrap();
+}
+
+#[test]
+fn a_check_after_healing_can_stop_a_node_and_so_end_its_process() {
+    let service = strict(async |node| Ok(node.ended().await?)).on_tokio();
+    let stopping = service.after_healing(async |cluster| {
+        let (first, _) = cluster.get("node-0").ok_or("it is down")?;
+        let (second, _) = cluster.get("node-1").ok_or("it is down")?;
+        first.leave().await?;
+        Ok(second.sleep(SECOND).await?)
+    });
+    stopping.run(&scenario(2, ""), 0).unwrap();
+}
+
+#[test]
+fn a_sweep_fails_if_a_service_has_stopped_its_node_before_the_checks() {
+    let leaving = || {
+        let service = strict(async |node| {
+            if node.name() == "node-1" {
+                node.leave().await?;
+            }
+            Ok(())
+        });
+        service.after_healing(async |_| Ok(()))
+    };
+    let calm = |_| scenario(2, "");
+    let error = Sweep::new(0..1).run(calm, leaving).unwrap_err();
+    assert_mentions(&error.to_string(), &["node-1 has stopped its node"]);
+    let allowed = || leaving().allow_exit();
+    Sweep::new(0..1).run(calm, allowed).unwrap();
 }
 
 #[test]

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::net::ToSocketAddrs;
-use std::sync::{LazyLock, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -62,8 +62,7 @@ fn a_check_sees_a_lease_of_a_node_expire() {
 #[test]
 fn hash_order_and_random_numbers_depend_on_the_seed_alone() {
     let drawn = |seed| {
-        let values = Mutex::new(Vec::new());
-        let shared = std::sync::Arc::new(values);
+        let shared = Arc::new(Mutex::new(Vec::new()));
         let simulation = || {
             let values = shared.clone();
             // The test's own state must not take the keys from the operating system either.
@@ -146,6 +145,22 @@ fn names_resolve_to_the_hosts() {
         Ok(())
     });
     resolving.simulate_std().run(&scenario(2, ""), 0).unwrap();
+}
+
+#[test]
+fn a_lookup_meets_the_faults_of_its_host() {
+    let fault =
+        "{ at = '1s', for = '5s', at_call = { nodes = 0, before = 'lookup', then = 'error' } }";
+    let resolving = service(async |_| {
+        sleep(2 * SECOND).await;
+        let error = "node-0:80".to_socket_addrs().unwrap_err();
+        assert_mentions(&error.to_string(), &["Temporary failure"]);
+        Ok("node-0:80".to_socket_addrs().map(drop)?)
+    });
+    resolving
+        .simulate_std()
+        .run(&scenario(1, fault), 0)
+        .unwrap();
 }
 
 #[test]
