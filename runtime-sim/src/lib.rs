@@ -37,20 +37,28 @@
 //!
 //! The rest of the API is re-exported from `serf-runtime`, and is the same on every runtime.
 //!
-//! # What a service has to do
+//! # Where to go on
 //!
-//! An ordinary tokio service takes its sockets and files from the crate `serf-io`, and runs with
-//! `Simulation::on_tokio`, which needs the feature `tokio`. Its lints are in `lints/tokio/clippy.toml`. Any other
-//! service has to:
+//! | To | Use |
+//! |---|---|
+//! | run an ordinary tokio service, with the sockets and files of `serf-io` | `Simulation::on_tokio`, of the feature `tokio` |
+//! | control the clocks, hash maps and random numbers of dependencies | [`Simulation::simulate_std`] |
+//! | run clients or a database beside the service | [`Simulation::program`] |
+//! | restart a process that exits | [`Simulation::supervisor`] |
+//! | name hosts, and spare them or aim at them | [`Faults`] |
+//! | require that something happens in some seed | [`Sweep::sometimes`] |
+//!
+//! # Without tokio
+//!
+//! A service that does not run on tokio has to:
 //!
 //! - Talk to its peers through its handle.
-//! - Take timers, tasks, the time and random numbers from the handle: [`Handle::sleep`], [`Handle::timeout`],
-//!   [`Handle::spawn`], [`Handle::uptime`], [`Handle::wall_time`] and [`Handle::random`].
-//! - Avoid threads, hash order and a `select!` that is not biased.
+//! - Take timers and tasks from the handle: [`Handle::sleep`], [`Handle::timeout`] and [`Handle::spawn`].
+//! - Avoid threads and a `select!` that is not biased.
 //! - End its tasks when the node stops.
 //!
-//! A run fails if it notices a foreign timer, task or thread, and a sweep fails if a seed does not repeat. The
-//! file `lints/clippy.toml` of this crate flags the calls that a run can miss, such as `Instant::now`.
+//! A run fails if it notices a foreign timer, task, thread or socket, and a sweep fails if a seed does not repeat.
+//! The files in this crate's directory `lints` flag the calls that a run can miss, such as those of `std::fs`.
 //!
 //! # Logs
 //!

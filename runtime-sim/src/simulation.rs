@@ -127,6 +127,32 @@ impl<S: 'static> Simulation<S> {
 
     /// Applies [`Program::supervisor`] to the main program, which is then restarted after an error or an exit.
     ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use serf_sim_runtime::{Handle, Result, Simulation, Trial};
+    /// // This service gives up if it finds no peer, and relies on being started again.
+    /// async fn start(node: Handle) -> Result<Handle> {
+    ///     node.join(&["node-0"]).await?;
+    ///     Ok(node)
+    /// }
+    ///
+    /// async fn run(node: &Handle) -> Result {
+    ///     Ok(node.ended().await?)
+    /// }
+    ///
+    /// let scenario = Trial::parse(
+    ///     "lasts = '1m'
+    ///      cluster = { nodes = 2, joined = true }
+    ///      fault = [
+    ///          { at = '1s', for = '20s', crash.nodes = 0 },
+    ///          { at = '2s', for = '1s', crash.nodes = 1 },
+    ///      ]",
+    /// )?;
+    /// assert!(Simulation::new(start, run).run(&scenario, 0).is_err());
+    /// Simulation::new(start, run).supervisor(Duration::from_secs(1)).run(&scenario, 0)?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Panics
     /// Panics if `delay` is zero.
     pub fn supervisor(mut self, delay: Duration) -> Self {

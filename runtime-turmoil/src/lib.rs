@@ -25,6 +25,36 @@
 //! injects random faults, and [`sweep()`] runs a test with many seeds. The rest of the API is re-exported from `serf-runtime` and is the same on every runtime. A node opens no
 //! socket and starts no thread.
 //!
+//! # Faults by hand
+//!
+//! [`builder`] returns turmoil's `Builder`, and `sim` is turmoil's `Sim`.
+//!
+//! | Fault | Call | Effect |
+//! |---|---|---|
+//! | Latency | `min_message_latency`, `max_message_latency`, `sim.set_link_latency` | 0 to 100 ms by default. Packets arrive at the start of a tick, which is 20 ms unless you set `tick_duration` |
+//! | Loss | `fail_rate`, `sim.set_link_fail_rate` | each packet can break its link, which drops all packets in flight on it. TCP segments are not retransmitted, so an affected stream stalls until it times out. Loss also heals a one-way partition |
+//! | Partition | `sim.partition`, `partition_oneway`, `repair` | packets are dropped, and a node's connection attempts time out |
+//! | Delay | `sim.hold`, `release` | packets wait |
+//! | Crash | `sim.crash` | all tasks are dropped and their streams closed. The host then answers nothing, as if it were switched off |
+//! | Restart | `sim.bounce` | crashes the host if it runs, and calls its function again. The node gets a new seed |
+//!
+//! # Your own sockets
+//!
+//! Your own TCP and UDP traffic meets the same faults if it uses `serf_turmoil::turmoil::net`, whose types mirror those of
+//! `tokio::net`. Swap the import with a Cargo feature, because `cfg(test)` is not set in a library that is called from `tests/`.
+//! On these sockets, a connection attempt that is lost is refused.
+//!
+//! # Limits
+//!
+//! - **Addresses.** A host has one address. A node binds to a wildcard, to that address or to the host's name. With
+//!   `IpVersion::V6`, bind to `[::]`.
+//! - **Names** resolve to the hosts that have been added, one address each.
+//! - **Tasks.** Call `bind` from the host's future or from `spawn_local`, not from `tokio::spawn`. When that future
+//!   returns, the host and its node freeze.
+//! - **Files.** Snapshots, keyring files and journals are real files, so they survive a restart. They are written
+//!   synchronously: a crash loses no snapshot record, where a real one can lose those of the last 500 ms.
+//! - **Ports.** turmoil never frees the port of a failed connection attempt, and panics after 16,384 on one host.
+//!
 //! # Determinism
 //!
 //! The same seed repeats a run exactly, provided that the code under test is deterministic too:

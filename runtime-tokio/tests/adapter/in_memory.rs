@@ -1,6 +1,6 @@
 //! Nodes on a transport other than TCP and UDP, with a resolver whose answers change.
 //!
-//! To test a service without sockets, do not copy this: use `serf-sim-runtime` (`docs/guides/embedding/tokio.md`).
+//! To test a service without sockets, do not copy this: use `serf-sim-runtime` (`docs/guides/embedding/testing.md`).
 
 use std::collections::HashMap;
 use std::io;

@@ -13,9 +13,9 @@ const RERUN_TIME: Duration = Duration::from_millis(500);
 
 const USUAL_CAUSES: &str = "\
 The usual causes are:
-  the order of a `HashMap` or `HashSet`: use `BTreeMap` or `BTreeSet`
+  the order of a `HashMap` or `HashSet`, or `rand`: call `Simulation::simulate_std`, or use `BTreeMap` or `BTreeSet`
   `tokio::select!` without `biased;`, or another random choice: use `Handle::random`, or on tokio build with `--cfg tokio_unstable`
-  `Instant::now` or `SystemTime::now`: use `Handle::uptime` or `Handle::wall_time`
+  `Instant::now` or `SystemTime::now`: call `Simulation::simulate_std`, or use `Handle::uptime` or `Handle::wall_time`
   a thread, or a static or a file that outlives a run";
 
 pub(super) type TestResult = Result<(), Box<dyn Error>>;

@@ -1,4 +1,4 @@
-//! The test that docs/guides/embedding/testing.md shows.
+//! The test that docs/guides/embedding/without-tokio.md shows.
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A bug that needs hundreds of nodes and the right fault, as docs/guides/embedding/testing.md describes.
+//! A bug that needs hundreds of nodes and the right fault.
 //!
 //! Every instance registers with a coordinator, which takes 10 ms to store a registration. Its author has
 //! spread the first registrations over time, but has not thought of a new coordinator, with which all

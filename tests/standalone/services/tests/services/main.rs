@@ -1,6 +1,5 @@
 //! The services on simulated nodes and on real sockets, and the bugs that a sweep finds in them.
 
-mod example;
 mod feed;
 mod real;
 mod store;

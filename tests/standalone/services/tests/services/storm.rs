@@ -32,7 +32,10 @@ async fn serve() -> Result {
         }
     });
     loop {
-        queue.send(listener.accept().await?.0)?;
+        match listener.accept().await {
+            Ok((client, _)) => queue.send(client)?,
+            Err(_) => sleep(SERVICE_TIME).await,
+        }
     }
 }
 
