@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use serf_io::net::{TcpListener, TcpStream};
-use serf_sim_runtime::{Handle, JoinOptions, Result, Simulation, Stopped, Sweep, all_faults};
+use serf_sim_runtime::{Faults, Handle, JoinOptions, Result, Simulation, Stopped, Sweep, Trial};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -94,9 +94,15 @@ fn simulation(backs_off: bool) -> Simulation<Tenant> {
     })
 }
 
+/// Among hundreds of nodes, a fault would seldom strike the server by chance.
+fn faults(seed: u64, nodes: usize) -> Trial {
+    let faults = Faults::new(20 * SECOND).nodes(nodes);
+    faults.aim_at("node-0").draw(seed)
+}
+
 #[test]
 fn a_sweep_of_hundreds_of_nodes_finds_the_retry_storm() {
-    let faults = |seed| all_faults(seed, 200, 20 * SECOND);
+    let faults = |seed| faults(seed, 200);
     let sweep = Sweep::new(0..100).shrink_runs(15);
     let file = find(
         sweep,
@@ -110,6 +116,6 @@ fn a_sweep_of_hundreds_of_nodes_finds_the_retry_storm() {
 
 #[test]
 fn tens_of_nodes_do_not_show_it() {
-    let faults = |seed| all_faults(seed, 20, 20 * SECOND);
+    let faults = |seed| faults(seed, 20);
     Sweep::new(0..20).run(faults, || simulation(false)).unwrap();
 }
