@@ -214,11 +214,13 @@ impl Host {
         }
     }
 
-    /// Sets the time on the host's clock and the state of its disk.
-    pub fn set_time(&self, now: Instant, is_disk_full: bool) {
+    /// Sets the time on the host's clock and the state of its disk. Returns `true` if work is due.
+    pub fn set_time(&self, now: Instant, is_disk_full: bool) -> bool {
         let mut state = self.lock();
         state.now = now;
         state.volume.is_full = is_disk_full;
+        let first = state.jobs.first_key_value();
+        first.is_some_and(|((at, _), _)| *at <= now)
     }
 
     /// Does the work that is due.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serf_io::simulated::{Ending, Host, Scope, Setup};
 use serf_runtime::hosted::ApplicationTask;
-use serf_sim::hosting::{Packet, Traps};
+use serf_sim::hosting::Packet;
 use serf_sim::{Instant, World};
 
 use super::scheduler::{Scheduler, Stop};
@@ -207,8 +207,8 @@ impl Runtimes for Machines {
         };
         let mut system = world.process(node);
         let now = system.now();
-        host.swap_traps(system.lend_traps());
-        host.set_time(now, system.is_disk_full());
+        let idle_traps = system.lend_traps().map(|traps| host.swap_traps(traps));
+        let has_due_jobs = host.set_time(now, system.is_disk_full());
         // A real clock is past a timer's deadline when that fires. Otherwise a loop of `sleep(0)` would never wait.
         let clock = now.max(whole_millis(now) + Duration::from_nanos(1));
         let passed = clock.since(std::mem::replace(&mut process.clock, clock));
@@ -216,6 +216,9 @@ impl Runtimes for Machines {
         // After a pause, all timers that have expired fire together, as they do on a real host.
         let is_on_time = whole_millis(now) <= process.next_run;
         let finish_calls = || {
+            if !has_due_jobs {
+                return true;
+            }
             host.run_due_jobs();
             traffic::record_notes(host);
             !host.is_halted()
@@ -225,9 +228,12 @@ impl Runtimes for Machines {
         drop(scope);
         process.wakeup.rearm();
         traffic::transmit(host, node, world);
-        traffic::record_notes(host);
-        let traps = host.swap_traps(Traps::default());
-        world.process(node).return_traps(traps);
+        if !matches!(stop, Stop::Idle { has_worked: false }) {
+            traffic::record_notes(host);
+        }
+        if let Some(idle) = idle_traps {
+            world.process(node).return_traps(host.swap_traps(idle));
+        }
         match stop {
             // It has not got as far as its exit.
             Stop::Ended(Ok(()) | Err(Trouble::Error(_))) if host.is_halted() => {

@@ -125,10 +125,14 @@ struct Trap {
 }
 
 impl Trap {
+    fn is_armed(&self, now: Instant) -> bool {
+        let rule = &*self.rule;
+        (rule.from..rule.until).contains(&now) && self.strikes < rule.times
+    }
+
     fn springs(&mut self, point: Point, now: Instant) -> bool {
         let rule = &*self.rule;
-        let is_armed = (rule.from..rule.until).contains(&now) && self.strikes < rule.times;
-        if !is_armed || rule.point != point {
+        if !self.is_armed(now) || rule.point != point {
             return false;
         }
         self.calls += 1;
@@ -158,6 +162,10 @@ impl Traps {
         let rule = waiting.find_map(|trap| trap.springs(point, now).then_some(&trap.rule))?;
         self.sprung.push(Arc::clone(rule));
         Some(rule.effect)
+    }
+
+    pub(crate) fn is_any_armed(&self, now: Instant) -> bool {
+        self.waiting.iter().any(|trap| trap.is_armed(now))
     }
 
     pub(crate) fn add(&mut self, rule: Arc<Rule>, seed: u64) {

@@ -10,12 +10,14 @@ use crate::engine::event::{Op, Planned};
 use crate::hosts::traps::{Effect, Point, Rule, Traps};
 
 impl Process<'_> {
-    /// Takes the host's traps, for the calls of this instant. [Return](Self::return_traps) them before time passes.
+    /// Takes the host's traps, unless none can strike in this instant. [Return](Self::return_traps) them before time
+    /// passes.
     #[must_use]
-    pub fn lend_traps(&mut self) -> Traps {
-        let mut traps = mem::take(&mut self.world.hosts[self.node].tenant.traps);
-        traps.now = self.world.now();
-        traps
+    pub fn lend_traps(&mut self) -> Option<Traps> {
+        let now = self.world.now();
+        let traps = &mut self.world.hosts[self.node].tenant.traps;
+        traps.now = now;
+        traps.is_any_armed(now).then(|| mem::take(traps))
     }
 
     /// Applies the faults that have struck. One that ends a process leaves a notice, as any crash does.
@@ -39,7 +41,7 @@ impl Process<'_> {
 
     /// Counts one call, and applies the fault that strikes it, if one does.
     pub fn meet(&mut self, point: Point) -> Option<Effect> {
-        let mut traps = self.lend_traps();
+        let mut traps = self.lend_traps()?;
         let effect = traps.meet(point);
         self.return_traps(traps);
         effect
