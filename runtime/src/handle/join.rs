@@ -40,6 +40,15 @@ impl Handle {
     /// # Ok(()) }
     /// ```
     ///
+    /// This supersedes four methods, which keep working:
+    ///
+    /// | Method | Equivalent |
+    /// |---|---|
+    /// | `join_addrs` | the addresses as strings |
+    /// | `join_retrying` | [`JoinOptions::retry`] |
+    /// | `join_while` | [`JoinOptions::retry_while`] |
+    /// | `join_replaying` | [`JoinOptions::replay`] |
+    ///
     /// # Errors
     /// Fails if no address succeeds in the last attempt, there are no seeds or too many, or the node is leaving or
     /// has stopped.
@@ -76,6 +85,7 @@ impl Handle {
     ///
     /// # Errors
     /// See [`join_with`](Self::join_with).
+    #[doc(hidden)]
     pub async fn join_addrs(&self, seeds: &[SocketAddr]) -> Result<Joined, JoinError> {
         let seeds: Vec<String> = seeds.iter().map(SocketAddr::to_string).collect();
         self.join(&seeds).await
@@ -85,6 +95,7 @@ impl Handle {
     ///
     /// # Errors
     /// See [`join_with`](Self::join_with).
+    #[doc(hidden)]
     pub async fn join_retrying<S: AsRef<str>>(
         &self,
         seeds: &[S],
@@ -97,6 +108,7 @@ impl Handle {
     ///
     /// # Errors
     /// See [`join_with`](Self::join_with).
+    #[doc(hidden)]
     pub async fn join_while<S: AsRef<str>>(
         &self,
         seeds: &[S],
@@ -111,6 +123,7 @@ impl Handle {
     ///
     /// # Errors
     /// See [`join_with`](Self::join_with).
+    #[doc(hidden)]
     pub async fn join_replaying<S: AsRef<str>>(&self, seeds: &[S]) -> Result<Joined, JoinError> {
         self.join_with(seeds, JoinOptions::new().replay(true)).await
     }

@@ -40,6 +40,18 @@ use crate::platform::tasks::ApplicationTask;
 
 /// A handle to a running node. Clones are cheap and refer to the same node.
 ///
+/// Most programs need only a few of its methods:
+///
+/// | To | Call |
+/// |---|---|
+/// | enter a cluster | [`join`](Self::join), or [`join_with`](Self::join_with) to retry |
+/// | list the members, or find the owner of a key | [`view`](Self::view) |
+/// | receive events, messages and requests | [`subscribe`](Self::subscribe) |
+/// | tell all members | [`user_event`](Self::user_event) |
+/// | ask one member, or all | [`request`](Self::request), [`query`](Self::query) |
+/// | publish a value | [`set_tag`](Self::set_tag), [`set_state`](Self::set_state) or [`write_state`](Self::write_state) |
+/// | stop | [`leave`](Self::leave) |
+///
 /// Dropping the last handle stops the node like [`Handle::shutdown`], and peers see it fail. Call
 /// [`Handle::leave`] first to leave gracefully.
 ///

@@ -30,6 +30,7 @@ impl Handle {
     ///
     /// # Errors
     /// See [`write_state`](Self::write_state).
+    #[doc(hidden)]
     pub async fn set_state_for(
         &self,
         key: impl Into<String>,
@@ -57,6 +58,8 @@ impl Handle {
     /// assert_eq!(node.states().await?.cluster().get("config/max"), Some("10"));
     /// # Ok(()) }
     /// ```
+    ///
+    /// This supersedes `set_state_for`, which keeps working and equals a local write with [`StateWrites::ttl`].
     ///
     /// # Errors
     /// Fails if a key is empty or longer than 256 bytes, the state would exceed
