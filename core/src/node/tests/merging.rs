@@ -14,14 +14,14 @@ use crate::wire::native::{PacketWriter, SyncWriter};
 use crate::{Counters, LamportTime, Versions, Wires};
 
 #[derive(Debug, Clone, Copy)]
-enum Update {
+pub(super) enum Update {
     Alive(u32),
     Suspect(u32),
     Dead(u32),
     Left(u32),
 }
 
-fn deliver(node: &mut Node, input: Update) {
+pub(super) fn deliver(node: &mut Node, input: Update) {
     let subject = name(1);
     let reporter = name(2);
     let accusation = |incarnation, from| Accusation {
@@ -207,6 +207,11 @@ fn final_view(input: &[Update]) -> (Status, u32, bool) {
     for &input in input {
         deliver(&mut node, input);
     }
+    settled_view(node)
+}
+
+/// Returns the status, the incarnation and the suspicion of member 1, if nothing more arrives.
+pub(super) fn settled_view(mut node: Node) -> (Status, u32, bool) {
     // A dead message takes effect when its verification has gone unanswered.
     while node.cx.timers.is_set(Timer::Suspicion) {
         node.handle_tick(

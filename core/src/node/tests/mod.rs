@@ -27,6 +27,7 @@ mod merging;
 mod minorities;
 mod mixed;
 mod moves;
+mod orders;
 mod paths;
 mod queries;
 mod reconnects;
