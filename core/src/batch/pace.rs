@@ -17,9 +17,8 @@ use crate::time::Instant;
 const MEMBERS_PER_INTERVAL: usize = 2_000;
 const MAX_INTERVALS: usize = 5;
 
-/// This many queued updates fill their packets, so waiting for more saves little, and each further byte costs
-/// packets. With more suspects, a batch therefore does not name their accusers.
-pub(super) const FULL_QUEUE: usize = 64;
+/// This many queued updates fill their packets, so waiting for more saves little.
+const FULL_QUEUE: usize = 64;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Pace {

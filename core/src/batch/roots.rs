@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::broadcast::Broadcast;
 use crate::context::Cx;
-use crate::context::partition::HEALING_PROBES;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::Record;
@@ -22,6 +21,9 @@ use crate::time::Instant;
 /// The members that are tried in turn. A side with a tenth of the cluster has one of them in 97 %
 /// of all partitions.
 const CANDIDATES: usize = 32;
+
+/// Probe intervals in which a member that has become live catches up with this node's view. Until then it comes last.
+const CATCH_UP_PROBES: u32 = 12;
 
 /// A cache of the live members with the lowest name hashes, in that order. It includes those that cannot
 /// be roots now, because a leave can be refuted and an agent upgraded.
@@ -103,7 +105,7 @@ impl Roots {
         let candidate = Candidate {
             id,
             slot,
-            recent_until: cx.now + cx.params.probe_interval * HEALING_PROBES,
+            recent_until: cx.now + cx.params.probe_interval * CATCH_UP_PROBES,
         };
         let index = self.0.partition_point(|it| it.id < id);
         self.0.insert(index, candidate);

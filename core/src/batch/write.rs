@@ -3,7 +3,6 @@
 use alloc::vec::Vec;
 
 use super::codec::{Encoder, Suffix, Update, fingerprint};
-use super::pace::FULL_QUEUE;
 use super::queue::{Changes, Queue};
 use crate::context::Cx;
 use crate::intent::Intent;
@@ -16,6 +15,9 @@ use crate::wire::message::{Alive, Batch, Payload, RawName};
 
 /// A batch ends after this many bytes. The rest follows in the next one.
 const MAX_BATCH: usize = 256 << 10;
+
+/// With more suspects than this, a batch does not name their accusers. The names would take more bytes than the updates.
+const MAX_NAMED_SUSPECTS: usize = 64;
 
 /// The receiver of the updates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,7 +108,7 @@ fn write_member<'a>(
     }
 
     let profile = || fingerprint(&record.profile, incarnation);
-    let is_outage = members.table().count(State::Suspect) > FULL_QUEUE;
+    let omits_accusers = members.table().count(State::Suspect) > MAX_NAMED_SUSPECTS;
     let update = match (record.state(), changes.state) {
         (State::Suspect | State::Dead, _) if changes.verdict.is_some() => {
             Update::Dead(incarnation, profile())
@@ -115,7 +117,7 @@ fn write_member<'a>(
         (_, None) => return,
         (State::Alive, Some(_)) if in_full => return,
         (State::Alive, Some(_)) => Update::Refutation(incarnation, profile()),
-        (State::Suspect, Some(_)) if is_outage && audience == Audience::Cluster => {
+        (State::Suspect, Some(_)) if omits_accusers && audience == Audience::Cluster => {
             Update::SuspectOfRoot(incarnation)
         }
         (State::Suspect, Some(by)) => {

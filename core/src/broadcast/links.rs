@@ -14,7 +14,7 @@ use super::item::Item;
 use super::link::Link;
 use super::ring::Sector;
 use crate::context::Cx;
-use crate::context::delay::{PEER_MEMORY_PROBES, Place, Seen, TIMEOUT_MARGIN, queueing_limit};
+use crate::context::delay::{Place, Seen, TIMEOUT_MARGIN, queueing_limit};
 use crate::context::dest::Dest;
 use crate::context::outbox::Output;
 use crate::context::peer::{Peer, PeerId};
@@ -27,6 +27,9 @@ use crate::wire::native::{append_item, read_message};
 
 /// Links at once. A node needs a few dozen, and more while it bypasses failed members.
 const MAX_LINKS: usize = 512;
+
+/// Probe intervals for which an idle link is kept, with its round-trip estimate and its window.
+const IDLE_PROBES: u32 = 30;
 
 /// Members within this many places on the ring get links beyond that limit. A minority would otherwise use
 /// up its links on the other side.
@@ -309,8 +312,7 @@ impl Links {
         let recent = |at: Instant, probes| cx.now.since(at) < cx.params.probe_interval * probes;
         self.by_peer.retain(|_, link| {
             link.shrink_if_idle();
-            link.idle_since()
-                .is_none_or(|at| recent(at, PEER_MEMORY_PROBES))
+            link.idle_since().is_none_or(|at| recent(at, IDLE_PROBES))
         });
         self.unacked
             .retain(|_, (_, sent)| recent(*sent, 2 * LIFETIME_PROBES));

@@ -9,7 +9,6 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::Cx;
-use super::delay::PEER_MEMORY_PROBES;
 use crate::member::Slot;
 use crate::time::Instant;
 
@@ -17,7 +16,10 @@ use crate::time::Instant;
 const EPISODE_PROBES: u32 = 15;
 
 /// Probe intervals for which two sides are healing if their link shows no sign of load.
-pub(crate) const HEALING_PROBES: u32 = 12;
+const HEALING_PROBES: u32 = 12;
+
+/// The same after such a sign. A slow link takes longer to carry the backlog.
+const LOADED_HEALING_PROBES: u32 = 30;
 
 /// Fewer members than this on either side do not fill a link.
 const SMALLEST_SIDE: usize = 3;
@@ -119,14 +121,14 @@ impl Cx {
     /// Notes that a piece of a backlog has arrived.
     pub(crate) fn on_backlog(&mut self) {
         if self.partition.is_healing(self) {
-            self.heal_for(PEER_MEMORY_PROBES);
+            self.heal_for(LOADED_HEALING_PROBES);
         }
     }
 
     /// Notes a late ack, or a warning of one. That counts like a backlog at first, but a sick member must not keep two
     /// sides healing for good.
     pub(super) fn on_sign_of_load(&mut self) {
-        let limit = self.partition.episode.end + self.params.probe_interval * PEER_MEMORY_PROBES;
+        let limit = self.partition.episode.end + self.params.probe_interval * LOADED_HEALING_PROBES;
         if self.now < limit {
             self.on_backlog();
         }

@@ -51,8 +51,8 @@ use crate::time::Instant;
 /// The least that a timeout adds to the round-trip time. It absorbs scheduling delays.
 pub(crate) const TIMEOUT_MARGIN: Duration = Duration::from_millis(20);
 
-/// Probe intervals for which a node remembers how a peer has answered, an outage, and the load after a partition.
-pub(crate) const PEER_MEMORY_PROBES: u32 = 30;
+/// Probe intervals for which evidence of a delay counts, unless it is confirmed.
+const PEER_MEMORY_PROBES: u32 = 30;
 
 /// The longest lag, in probe intervals.
 const MAX_LAG_PROBES: u32 = 8;

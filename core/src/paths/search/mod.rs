@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::load::Load;
 use super::{Paths, Route, may_support_paths};
 use crate::context::Cx;
-use crate::context::delay::{PEER_MEMORY_PROBES, Place};
+use crate::context::delay::Place;
 use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
@@ -39,6 +39,9 @@ const MAX_SEARCHES: usize = 128;
 
 /// The datagrams that a search keeps, to send them again on the path that it finds.
 const MAX_HELD: usize = 4;
+
+/// Two fruitless searches within this many probe intervals suggest a clean split, and not the crash of one member.
+const FRUITLESS_PROBES: u32 = 30;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Search {
@@ -235,7 +238,7 @@ impl Paths {
 
     /// Backs off after a search that found nothing. The first is free, because members do crash.
     fn on_fruitless_search(&mut self, cx: &Cx) {
-        let memory = cx.params.probe_interval * PEER_MEMORY_PROBES;
+        let memory = cx.params.probe_interval * FRUITLESS_PROBES;
         let earlier = self.last_fruitless_search.replace(cx.now);
         if earlier.is_some_and(|at| cx.now.since(at) <= memory) {
             self.backoff.on_failure(Duration::MAX, cx);
