@@ -1,16 +1,15 @@
 #!/usr/bin/env python3
 """Measures what a program pays for a membership library: its crates, a clean build, and its size.
 
-    tests/standalone/adoption/cost.py                  # all programs; about 13 CPU-minutes
-    tests/standalone/adoption/cost.py 0.1.5 readme     # some of them
+    tests/standalone/adoption/cost.py                  # all programs; about ten CPU-minutes
+    tests/standalone/adoption/cost.py readme foca      # some of them
 
 Each program joins a cluster and prints its changes. Ours is the README's, with the manifest that the README prints:
 
-    0.1.5      as that release printed it
     readme     as the working tree prints it
     plain      the same without its profile, like the manifests of the other programs
 
-It needs git, `strip` and the commit of 0.1.5. Cargo's timings stay in target/adoption/PROGRAM/target/cargo-timings.
+It needs `strip`. Cargo's timings stay in target/adoption/PROGRAM/target/cargo-timings.
 """
 
 import argparse
@@ -24,8 +23,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 OUT = ROOT / "target/adoption"
-RELEASE = "3e7a644d1ba6c2248a066074fd95720e8f63b120"
-OURS = ["0.1.5", "readme", "plain"]
+OURS = ["readme", "plain"]
 OTHERS = ["foca", "chitchat", "memberlist"]
 
 # Cargo builds a dependency by path incrementally, unlike one from git or a registry.
@@ -36,27 +34,16 @@ def run(*command: str | Path, cwd: Path) -> str:
     return subprocess.run(command, cwd=cwd, env=ENVIRONMENT, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def unpack_release() -> Path:
-    tree = OUT / "release"
-    shutil.rmtree(tree, ignore_errors=True)
-    tree.mkdir(parents=True)
-    archive = OUT / "release.tar"
-    run("git", "archive", "--output", archive, RELEASE, cwd=ROOT)
-    run("tar", "-xf", archive, cwd=tree)
-    return tree
-
-
-def write_ours(tree: Path, project: Path, with_profile: bool) -> None:
-    """Makes a project of the embedding program in the README of `tree`."""
-    section = (tree / "README.md").read_text().partition("## Embed it")[2]
+def write_ours(project: Path, with_profile: bool) -> None:
+    """Makes a project of the embedding program in the README."""
+    section = (ROOT / "README.md").read_text().partition("## Embed it")[2]
     manifest, program = re.findall(r"^```(?:toml|rust)\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)[:2]
-    manifest = re.sub(r'git = "[^"]*"', f'path = "{tree / "runtime-tokio"}"', manifest)
+    manifest = re.sub(r'git = "[^"]*"', f'path = "{ROOT / "runtime-tokio"}"', manifest)
     if not with_profile:
         manifest = manifest.partition("[profile")[0]
     (project / "src").mkdir(parents=True)
     (project / "src/main.rs").write_text(program)
     (project / "Cargo.toml").write_text(f'[package]\nname = "member"\nedition = "2024"\n[workspace]\n{manifest}')
-    # Both versions get the same releases of their dependencies.
     shutil.copy(ROOT / "Cargo.lock", project)
 
 
@@ -67,7 +54,7 @@ def prepare(name: str) -> Path:
     if name in OTHERS:
         shutil.copytree(HERE / name, project, ignore=shutil.ignore_patterns("target"))
     else:
-        write_ours(unpack_release() if name == "0.1.5" else ROOT, project, with_profile=name != "plain")
+        write_ours(project, with_profile=name != "plain")
     run("cargo", "fetch", "-q", "--target", run("rustc", "--print", "host-tuple", cwd=project).strip(), cwd=project)
     return project
 
