@@ -14,7 +14,6 @@ mod tracer;
 mod verdicts;
 mod views;
 
-#[cfg(feature = "internal")]
 use std::time::Duration;
 
 use serf_core::Instant;
