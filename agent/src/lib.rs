@@ -35,8 +35,8 @@
 //! to [`syslog`], and the syntax of a [`duration`].
 //!
 //! The folders group the code by what it does for an operator. "Inside the agent" in the repository's
-//! `ARCHITECTURE.md` lists them in the order of their imports, and follows an event and a service
-//! through them.
+//! `ARCHITECTURE.md` lists them in the order of their imports, and `docs/internals/walks.md` follows
+//! an event and a service through them.
 
 #![forbid(unsafe_code)]
 

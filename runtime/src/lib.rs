@@ -41,7 +41,8 @@
 //! | keep data beside the node's own | [`files`] |
 //! | support another runtime | [`adapter`] |
 //!
-//! `ARCHITECTURE.md` describes the folders of the source, and follows a request through them.
+//! `ARCHITECTURE.md` describes the folders of the source, and `docs/internals/walks.md` follows a
+//! request through them.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! How late the answers of a peer may be. `docs/internals/timeouts.md` derives every timeout from this.
+//! How late the answers of a peer may be. `docs/internals/timeouts.md` has the timeouts that follow from this.
 //!
 //! Evidence about a peer applies to that peer. A late ack lengthens the timeouts towards its sender, and a prompt one
 //! ends that. Late acks count for other members only where they may share a link:
