@@ -27,7 +27,7 @@ pub(super) fn transfer_time(bytes: usize) -> Duration {
 }
 
 impl State {
-    /// Begins a call, which takes `extra` longer than usual. It goes on even if nobody waits for it any more.
+    /// Begins a call, which takes `extra` longer than usual. It goes on even if its future is dropped.
     fn call<T: Send + 'static>(
         &mut self,
         extra: Duration,

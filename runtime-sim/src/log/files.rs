@@ -120,7 +120,10 @@ impl Record {
 pub(crate) struct FileCalls(BTreeMap<Name, Record>);
 
 impl FileCalls {
-    #[cfg_attr(not(feature = "tokio"), allow(dead_code))]
+    #[cfg_attr(
+        not(feature = "tokio"),
+        allow(dead_code, reason = "only a service on tokio has files")
+    )]
     pub(super) fn add(&mut self, line: Rc<Line>, weight: Weight) {
         if let Some(node) = line.place.node.clone() {
             self.0.entry(node).or_default().add(line, weight);

@@ -70,7 +70,7 @@ pub(super) const CASES: [Change; 8] = [
 
 struct Case {
     change: &'static Change,
-    /// What the process of a run is told.
+    /// The scenario that is passed to the process of a run.
     source: Source,
     scenario: Scenario,
 }
