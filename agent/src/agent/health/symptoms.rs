@@ -61,8 +61,9 @@ async fn run(agent: Arc<Agent>, pace: Pace) -> Result<(), CallError> {
 
         let mut all = published_symptoms(&states);
         all.remove(node.name());
+        let worth_publishing = own.filter(|own| is_among_worst(own, &all, pace));
         // If the node's state is full, only this agent knows.
-        match publisher.update(own.filter(|own| is_among_worst(own, &all, pace)), now) {
+        match publisher.update(worth_publishing, stats.reachability.is_short_of_budget, now) {
             Some(Publication::Write(own, time_to_live)) => {
                 let json = serde_json::to_string(&own).expect("plain data has a JSON form");
                 let _ = node.set_state_for(SYMPTOMS_KEY, json, time_to_live).await;

@@ -1,6 +1,7 @@
 //! When a member publishes its symptoms. Reads no clock, and performs no I/O.
 //!
 //! Each write goes to all members. A symptom can last for months, so the pause between writes doubles unless there is news.
+//! While the node's budget for recovery is low, a link may be full, and a member only keeps its value from expiring.
 
 use std::time::Duration;
 
@@ -12,6 +13,9 @@ const LONGEST_PAUSE: u32 = 600;
 
 /// How many pauses a value outlives. The next write may be late, and repair takes time.
 const PAUSES_TO_LIVE: u32 = 6;
+
+/// How many pauses a value is left alone while the budget is low.
+const PAUSES_IF_SHORT: u32 = PAUSES_TO_LIVE / 2;
 
 /// By what factor the severity has to change in order to be news.
 const NEWS_FACTOR: f64 = 1.5;
@@ -46,20 +50,29 @@ impl Publisher {
     }
 
     /// Takes the symptoms that are worth publishing now, if any, and returns what to do.
-    pub(crate) fn update(&mut self, own: Option<Symptoms>, now: Duration) -> Option<Publication> {
-        let Some(own) = own else {
-            return self.published.take().map(|_| Publication::Remove);
-        };
+    pub(crate) fn update(
+        &mut self,
+        own: Option<Symptoms>,
+        is_short_of_budget: bool,
+        now: Duration,
+    ) -> Option<Publication> {
         let has_passed = |probes| {
             self.written
                 .is_none_or(|at| now - at >= self.pace.interval * probes)
+        };
+        // A member that loses packets is always short of budget, so it cannot wait for ever.
+        if is_short_of_budget && !has_passed(PAUSES_IF_SHORT * self.pause) {
+            return None;
+        }
+        let Some(own) = own else {
+            return self.published.take().map(|_| Publication::Remove);
         };
         // A symptom that comes and goes at a threshold is no news either.
         let is_news = self.published.is_some_and(|old| self.differ(&old, &own));
         if !has_passed(if is_news { SHORTEST_PAUSE } else { self.pause }) {
             return None;
         }
-        self.pause = match has_passed(2 * self.pause) {
+        self.pause = match has_passed((PAUSES_IF_SHORT + 1) * self.pause) {
             true => SHORTEST_PAUSE,
             false => LONGEST_PAUSE.min(2 * self.pause),
         };
@@ -83,6 +96,10 @@ mod tests {
 
     /// Returns the seconds at which a member writes, if its stalls have this length at each second.
     fn writes(stall_ms: impl Fn(u64) -> u32) -> Vec<u64> {
+        writes_with(false, stall_ms)
+    }
+
+    fn writes_with(is_short_of_budget: bool, stall_ms: impl Fn(u64) -> u32) -> Vec<u64> {
         let mut publisher = Publisher::new(Pace {
             interval: Duration::from_secs(1),
             timeout: Duration::from_millis(500),
@@ -93,7 +110,7 @@ mod tests {
                 ..Symptoms::default()
             };
             let own = Some(own).filter(|own| own.stall_ms > 0);
-            let done = publisher.update(own, Duration::from_secs(second));
+            let done = publisher.update(own, is_short_of_budget, Duration::from_secs(second));
             matches!(done, Some(Publication::Write(..)))
         };
         (0..2_000).filter(is_written).collect()
@@ -104,6 +121,15 @@ mod tests {
         let lasting = [0, 10, 30, 70, 150, 310, 630, 1_230, 1_830];
         assert_eq!(writes(|_| 300), lasting);
         assert_eq!(writes(|second| 300 * u32::from(second % 2 == 0)), lasting);
+    }
+
+    #[test]
+    fn a_member_that_is_short_of_budget_only_renews_its_value_before_that_expires() {
+        let changing = |second| [0, 300, 900][second as usize % 3];
+        assert_eq!(
+            writes_with(true, changing),
+            [1, 31, 91, 211, 451, 931, 1_891]
+        );
     }
 
     #[test]
