@@ -30,7 +30,8 @@ const WITNESSES: usize = 3;
 ///   intervals.
 /// - If one stops, the other notices that as soon as in a calm cluster.
 /// - Neither marks the other as failed, unless that was unresponsive for its own shortest suspicion. Two pauses are one if it
-///   ran for less than a probe timeout in between, with poor paths to most others or beside an unresponsive peer.
+///   ran for less than a probe timeout in between, with poor paths to most others. A pause also continues a time in which it was
+///   cut off from most others.
 #[derive(Debug, Clone)]
 pub(crate) struct Pairs {
     work: Books<Health>,
