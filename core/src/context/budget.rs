@@ -39,7 +39,7 @@ const FREE_TEST_PROBES: u32 = 2;
 const MIN_WEIGHT: usize = 2;
 
 /// The most by which a guess towards a smaller site is dearer. With more, a few lost polls would use up the whole budget.
-const MAX_WEIGHT: usize = 8;
+const MAX_WEIGHT: usize = 16;
 
 /// The sites that have a budget of their own. Further ones share the last.
 const MAX_SITES: usize = 32;

@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use super::apply::{MAX_ACCUSED_LEAP, leaps};
 use super::suspicion::Suspicion;
 use super::suspicion::accuser::Accuser;
@@ -13,6 +15,9 @@ use crate::event::Cause;
 use crate::member::{Name, Slot};
 use crate::transport::UNAWAITED_SEQ;
 use crate::wire::message::{Accusation, RawName};
+
+/// How many of the nodes that receive a suspicion in a batch send it to its member, on average.
+const MESSENGERS: u64 = 6;
 
 /// A member that did not answer a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,7 +82,13 @@ impl Members {
         if !is_new || leaps(incarnation, record.incarnation, MAX_ACCUSED_LEAP, cx) {
             return Change::None;
         }
+        let draw = xxh3_64_with_seed(&incarnation.to_le_bytes(), cx.id() ^ record.profile.id);
         self.transition(slot, Transition::Suspect { incarnation }, cx);
+        // The member's time runs from now, but the tree passes over suspects, and the pings of the prober and the root can
+        // fail for the same reason as the probe. A member that paused later would fail without having had any chance to refute.
+        if draw % (self.table.live() as u64) < MESSENGERS {
+            self.tell_suspect(slot, cx);
+        }
         Change::Suspected { slot, by }
     }
 

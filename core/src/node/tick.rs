@@ -213,7 +213,7 @@ impl Node {
 
     fn suspect_overdue(&mut self) {
         while let Some(mut silent) = self.detector.expire_overdue(&self.members, &mut self.cx) {
-            // A small cluster waits only to give a member behind a backlog more time, so it must not take that back.
+            // A small cluster waits only because the network may be at fault, so that silence does not count.
             if !self.uses_batches() {
                 silent.overdue_for = Duration::ZERO;
             }

@@ -83,8 +83,7 @@ enum Purpose {
 }
 
 impl Census {
-    pub(super) fn begin(key: u64, members: &Members, cx: &mut Cx) -> Self {
-        cx.timers.set(Timer::Census, cx.now);
+    pub(super) fn begin(key: u64, members: &Members, cx: &Cx) -> Self {
         let patience = (members.table().live() / MEMBERS_PER_PROBE_OF_PATIENCE) as u32;
         Self {
             began: cx.now,

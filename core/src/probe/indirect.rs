@@ -135,7 +135,18 @@ impl Detector {
             .insert(seq, &profile.name, profile.addr, probe.sent);
         // Helpers reach the member on other paths, so one lossy path causes no suspicion (SWIM,
         // section 3.1).
-        for helper in helpers(self.rng.next_u64(), slot, members, cx, |_| true) {
+        let key = self.rng.next_u64();
+        let mut chosen = helpers(key, slot, members, cx, |_| true);
+        // The nack of a helper in the member's own site shows that the link to that site works.
+        let site = Site::at(profile.position);
+        let is_in_site = |helper: &Profile| Site::at(helper.position) == site;
+        if site != cx.site
+            && !chosen.iter().any(|helper| is_in_site(helper))
+            && let Some(helper) = helpers(key, slot, members, cx, is_in_site).pop()
+        {
+            chosen[0] = helper;
+        }
+        for helper in chosen {
             let understands_nack = helper.versions.protocol_max >= NACK_SINCE;
             let nack = cx.params.lifeguard.probe && understands_nack;
             probe.nacks_expected += i32::from(nack);

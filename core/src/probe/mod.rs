@@ -270,9 +270,10 @@ impl Detector {
             return None;
         }
         cx.counters.failed_probes += 1;
+        let site = Site::at(record.profile.position);
         // The helpers were needed, and have added no answer to any queue.
         if probe.paid > 0 {
-            cx.refund(Site::at(record.profile.position), probe.paid);
+            cx.refund(site, probe.paid);
         }
         // Helpers that run send an ack or a nack, so each missing nack suggests that this node is
         // the slow one (Lifeguard, section IV.A). Without helpers, the failed probe itself counts.
@@ -296,17 +297,16 @@ impl Detector {
         // No helper has answered either, so this node may be cut off. That excludes a lagging
         // member: a census would count those behind a full link as silent, and add to their load.
         if probe.nacks == 0 && members.lag(probe.slot, cx).is_zero() {
-            self.begin_census(members, cx);
+            self.begin_census(site, members, cx);
         }
         let refused = probe.refused.len() >= MIN_REFUSALS;
         cx.counters.refused_probes += u64::from(refused);
         // A refused connection or a claim from another address shows that this is no pause. The cluster
         // also has to see all members behind a firewall, or one of them would look like an isolated crash.
         let may_be_paused = !probe.stream_refused && !record.is_claimed();
-        // A small cluster waits only while a backlog may fill the link. Its legacy members would time a suspicion regardless.
-        let may_wait = may_wait || cx.has_just_returned(probe.slot);
-        if may_wait && may_be_paused && record.state() == State::Alive {
-            self.await_late_ack(probe.slot, record.incarnation, probe.seq, cx);
+        let is_in_doubt = overdue::may_be_network(&probe, site, may_wait, cx);
+        if (may_wait || is_in_doubt) && may_be_paused && record.state() == State::Alive {
+            self.await_late_ack(probe.slot, record.incarnation, probe.seq, is_in_doubt, cx);
             return None;
         }
         Some(Silent {

@@ -4,16 +4,19 @@
 //! node, so the prober first keeps pinging on its own. These pings carry no accusation, so a member that
 //! answers in time has nothing to refute. The wait counts towards the suspicion's timeout, unless the prober
 //! may be the one that is cut off.
+//!
+//! A small cluster waits only if the network may have failed the probe. All nodes would otherwise suspect the members behind a
+//! link that was down for a second, and the gossip of that would fill the link when it returns.
 
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Detector;
+use super::{Detector, Probe};
 use crate::context::Cx;
 use crate::context::budget::Site;
 use crate::context::timers::Timer;
-use crate::member::{Profile, Slot};
+use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::accusations::Silent;
 use crate::membership::suspicion::are_few;
@@ -23,8 +26,8 @@ use crate::time::Instant;
 /// The pings that are spread over the wait.
 const PINGS: u32 = 4;
 
-/// The pings, at the same pace, if a full link may lose them.
-const PINGS_IF_CONGESTED: u32 = 12;
+/// How many times longer the wait is if the network may be at fault. It then outlasts a brief fault and the queue that this leaves.
+const SLOWDOWN_IF_IN_DOUBT: u32 = 3;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Overdue {
@@ -33,28 +36,38 @@ pub(super) struct Overdue {
     incarnation: u32,
     /// The number of the failed probe, so that a late ack to that counts as well.
     seq: u32,
+    /// Whether the network may have failed that probe.
+    is_in_doubt: bool,
     pings: u32,
     next: Instant,
 }
 
-/// Returns how many pings the member in `slot` has to miss.
-///
-/// A suspicion costs two broadcasts and a ping from every node. Where a full link has lost the pings, that would keep it full
-/// and cause the next one.
-fn pings_before_suspicion(slot: Slot, member: &Profile, cx: &Cx) -> u32 {
-    match cx.is_congested(Site::at(member.position)) || cx.has_just_returned(slot) {
-        true => PINGS_IF_CONGESTED,
-        false => PINGS,
-    }
+/// Returns `true` if the network may have failed the probe of a member in `site`.
+pub(super) fn may_be_network(probe: &Probe, site: Site, is_large_cluster: bool, cx: &Cx) -> bool {
+    let silent_helpers = probe.nacks_expected - probe.nacks;
+    // Within a site, one helper may be sick for a reason of its own, and the normal wait of a large cluster is long enough.
+    let lacks_witnesses = match site == cx.site {
+        true => silent_helpers > 1 && !is_large_cluster,
+        false => silent_helpers > 0,
+    };
+    cx.tree && lacks_witnesses || cx.has_just_returned(probe.slot)
 }
 
 impl Detector {
     /// Keeps pinging a member whose probe, with the number `seq`, has failed.
-    pub(super) fn await_late_ack(&mut self, slot: Slot, incarnation: u32, seq: u32, cx: &mut Cx) {
+    pub(super) fn await_late_ack(
+        &mut self,
+        slot: Slot,
+        incarnation: u32,
+        seq: u32,
+        is_in_doubt: bool,
+        cx: &mut Cx,
+    ) {
         self.overdue.push(Overdue {
             slot,
             incarnation,
             seq,
+            is_in_doubt,
             pings: 0,
             next: cx.now,
         });
@@ -83,7 +96,7 @@ impl Detector {
             if !record.state().is_live() || record.incarnation != overdue.incarnation {
                 continue;
             }
-            if overdue.pings >= pings_before_suspicion(overdue.slot, &record.profile, cx) {
+            if overdue.pings >= PINGS {
                 // The tree may pass over a silent suspect. This ping waits in its socket if it has only paused.
                 members.tell_suspect(overdue.slot, cx);
                 // The wait counts towards the timeout, unless this node is in poor health and may
@@ -101,7 +114,12 @@ impl Detector {
             }
             cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));
             overdue.pings += 1;
-            let wait = members.overdue_time(cx) + members.lag(overdue.slot, cx) / 2;
+            let mut wait = members.overdue_time(cx) + members.lag(overdue.slot, cx) / 2;
+            if overdue.is_in_doubt || cx.is_congested(Site::at(record.profile.position)) {
+                // A suspicion costs two broadcasts and a ping from every node. Where a full link has lost the pings, that would
+                // keep it full and cause the next one.
+                wait *= SLOWDOWN_IF_IN_DOUBT;
+            }
             overdue.next = cx.now + wait / PINGS;
             self.overdue.push(overdue);
         }

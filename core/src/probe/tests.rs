@@ -87,7 +87,7 @@ fn seconds_overdue(prepare: impl Fn(&mut Detector, &Members, &mut Cx)) -> Option
     let (mut cx, members) = (Cx::alone(Config::lan()), two());
     let mut detector = Detector::new(&cx.params, [1; 32]);
     let began = cx.now;
-    detector.await_late_ack(1, 1, 7, &mut cx);
+    detector.await_late_ack(1, 1, 7, false, &mut cx);
     prepare(&mut detector, &members, &mut cx);
     while cx.timers.is_set(Timer::Overdue) {
         cx.now = cx.timers.at(Timer::Overdue);
@@ -110,6 +110,45 @@ fn one_ack_spares_an_overdue_member_and_a_congested_site_gives_it_longer() {
         cx.on_queue(Place::untagged(other), cx.params.probe_timeout);
     });
     assert_eq!(congested, Some(3));
+}
+
+/// Fails a probe among six members, for which this many of the three helpers send a nack. Returns `true` if the member is
+/// suspected at once.
+fn is_suspected_with(nacks: usize, detector: &mut Detector, cx: &mut Cx) -> bool {
+    let members = table_of(6);
+    cx.tree = true;
+    detector.begin_probe(&members, cx);
+    let (seq, _) = detector.ask_helpers(&members, cx).expect("it dials too");
+    (0..nacks).for_each(|_| detector.on_nack(seq, cx));
+    detector.end_probe(false, &members, cx).is_some()
+}
+
+#[test]
+fn a_small_cluster_waits_only_if_silent_helpers_point_to_the_network() {
+    let other_site = Site::at(u64::MAX);
+    for (own_site, expected) in [
+        (None, [false, false, true, true]),
+        (Some(other_site), [false, false, false, true]),
+    ] {
+        let is_suspected = |nacks| {
+            let mut cx = Cx::alone(Config::lan());
+            cx.site = own_site.unwrap_or(cx.site);
+            is_suspected_with(nacks, &mut Detector::new(&cx.params, [1; 32]), &mut cx)
+        };
+        assert_eq!([0, 1, 2, 3].map(is_suspected), expected);
+    }
+}
+
+#[test]
+fn a_census_waits_if_the_link_to_another_site_may_have_failed() {
+    let wait_from = |own_site: Option<Site>| {
+        let mut cx = Cx::alone(Config::lan());
+        cx.batches = true;
+        cx.site = own_site.unwrap_or(cx.site);
+        is_suspected_with(0, &mut Detector::new(&cx.params, [1; 32]), &mut cx);
+        cx.timers.at(Timer::Census).since(cx.now).as_secs()
+    };
+    assert_eq!([None, Some(Site::at(u64::MAX))].map(wait_from), [0, 2]);
 }
 
 #[test]
@@ -136,7 +175,7 @@ fn with_a_low_budget_a_second_ping_precedes_the_helpers() {
 fn an_overdue_member_that_has_raised_its_incarnation_is_not_suspected() {
     let outdated = seconds_overdue(|detector, _, cx| {
         detector.forget(1);
-        detector.await_late_ack(1, 0, 7, cx);
+        detector.await_late_ack(1, 0, 7, false, cx);
     });
     assert_eq!(outdated, None);
 }
@@ -174,7 +213,7 @@ fn only_lifeguard_asks_helpers_for_nacks() {
 #[test]
 fn a_census_ends_when_more_members_answer_late_than_in_time() {
     let (mut cx, members) = (Cx::alone(Config::lan()), table_of(100));
-    let mut census = Census::begin(1, &members, &mut cx);
+    let mut census = Census::begin(1, &members, &cx);
     census.begin_step(&members, &mut cx);
     census.end_step(&cx);
     assert!((1..100).any(|slot| !census.on_late_ack(slot)));

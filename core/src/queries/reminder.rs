@@ -90,29 +90,36 @@ impl QueryHandler<'_> {
     pub(crate) fn remind(&mut self) {
         while let Some(query) = self.state.reminders.take_due(self.cx) {
             let query = Arc::new(query);
+            let mut is_done = true;
             for name in self.unacknowledged(&query) {
                 let record = self.members.named((&name).into());
                 if let Some(record) = record.filter(|record| record.state().is_live()) {
-                    self.remind_member(&record.profile, &query);
+                    is_done &= self.remind_member(&record.profile, &query);
                 }
+            }
+            // One slow peer can look like a queue, and nothing else would bring the query to a healthy member.
+            if !is_done {
+                let query = Arc::unwrap_or_clone(query);
+                self.state.reminders.plan(query, self.cx);
             }
         }
     }
 
     /// Resends a query to one member. The answers may only be waiting in a queue, which reminders would lengthen, so each
-    /// is a guess.
-    fn remind_member(&mut self, member: &Profile, query: &Arc<QueuedQuery>) {
+    /// is a guess. Returns `false` if it has to wait until a queue has drained.
+    fn remind_member(&mut self, member: &Profile, query: &Arc<QueuedQuery>) -> bool {
         let site = Site::at(member.position);
         // A link waits for the budget, and is refunded when the member acknowledges. So the reminders of many healthy
         // members all arrive, even if a few sick ones have used up the budget.
         if member.tree && self.cx.tree && !query.is_about_keys() {
-            if !self.cx.is_congested(site) {
-                self.cx.counters.reminders += 1;
-                let peer = Peer::member(member, self.cx);
-                let payload = Payload::Query(query.query());
-                self.broadcast.send_on_a_guess(&peer, &payload, self.cx);
+            if self.cx.is_congested(site) {
+                return false;
             }
-            return;
+            self.cx.counters.reminders += 1;
+            let peer = Peer::member(member, self.cx);
+            let payload = Payload::Query(query.query());
+            self.broadcast.send_on_a_guess(&peer, &payload, self.cx);
+            return true;
         }
         let cost = PACKET_COST + query.payload_len();
         if self.cx.try_spend(site, Priority::Evidence, cost) {
@@ -122,5 +129,6 @@ impl QueryHandler<'_> {
             self.cx.counters.reminders += 1;
             self.cx.push(Output::Question { to, query });
         }
+        true
     }
 }

@@ -164,3 +164,21 @@ fn the_many_members_of_a_large_site_do_not_flood_the_link_to_a_small_one() {
     let report = Trial::parse(text).unwrap().run(0);
     assert!(report.held(), "{report}");
 }
+
+#[test]
+fn a_brief_cut_between_the_sites_of_a_small_cluster_causes_no_storm_of_suspicions() {
+    let text = "lasts = '50s'
+        cluster = { nodes = 24, joined = true, region_tags = true }
+        network.regions = { nodes = [8, 16], distances = [['1ms', '20ms'], ['20ms', '1ms']] }
+        work = [{ every = '200ms', from = '10s', until = '49s', event.payload = 100 }]
+        fault = [
+            { for = '50s', link = { side = '0..8', bytes_per_second = 8700, queue = 26100 } },
+            { at = '25s', for = '2s', partition.side = '0..8' },
+        ]
+        expect = { back_to_normal_within = '10s', taken_for_failed = 0 }";
+    let trial = Trial::parse(text).unwrap();
+    for seed in 0..10 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+    }
+}

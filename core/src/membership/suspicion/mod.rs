@@ -120,7 +120,7 @@ impl Suspicion {
             refused_at: None,
             verdict: VerdictState::Due(now + verdict_delay(config, scale)),
             sample_for: Vec::new(),
-            lead: Lead::least(config),
+            lead: Lead::NONE,
             deadline: now + timeout(0, wanted, suspicion_timeouts(config, scale)),
             scale,
             wanted,

@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Suspicion, round_time};
+use super::Suspicion;
 use crate::config::Config;
 use crate::context::Cx;
 use crate::context::delay::Place;
@@ -28,26 +28,15 @@ const REFUSAL_PROBES: u32 = 2;
 pub(crate) struct Lead(pub(crate) u16);
 
 impl Lead {
-    /// The lead of a failure that comes without a verdict.
+    /// The lead of a suspicion whose timer has counted no silence before it, or of a failure that comes without a verdict.
     pub(crate) const NONE: Self = Self(0);
 
     /// The lead of a verdict that states none. It counts as that of a prober with this node's settings.
     pub(crate) const UNSTATED: Self = Self(u16::MAX);
 
-    /// Returns the lead of a suspicion whose timer has counted no silence before it.
-    ///
-    /// Some ping has still gone unanswered, so it is not zero. Peers learn of a suspicion a little
-    /// later: without any lead, the verdict would be early for them, and cost a second round.
-    pub(super) fn least(config: &Config) -> Self {
-        Self::of(round_time(config) - config.probe_timeout)
-    }
-
     /// Returns the lead of a failed probe, and of the `wait` that has followed it.
     pub(super) fn after(wait: Duration, config: &Config) -> Self {
-        Self::of(config.probe_interval + wait)
-    }
-
-    fn of(silence: Duration) -> Self {
+        let silence = config.probe_interval + wait;
         u16::try_from(silence.as_millis()).map_or(Self::UNSTATED, Self)
     }
 }

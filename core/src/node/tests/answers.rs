@@ -1,6 +1,8 @@
 //! The end of a query, and its silent targets.
 
 use super::*;
+use crate::context::delay::Place;
+use crate::context::timers::Timer;
 use crate::{NoAnswer, QueryParams};
 
 /// Three nodes, of which the last has another role, and a query of the first to those of one role.
@@ -91,4 +93,25 @@ fn a_response_implies_a_lost_ack() {
         _ => None,
     });
     assert_eq!(of_one.collect::<Vec<_>>(), ["ack", "response"]);
+}
+
+#[test]
+fn a_reminder_that_a_late_ack_holds_back_follows_once_the_budget_has_recovered() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    let params = QueryParams {
+        request_ack: true,
+        timeout: Some(20 * SECOND),
+        ..QueryParams::default()
+    };
+    cluster.down.insert(2);
+    let (now, node) = (cluster.now, &mut cluster.nodes[0]);
+    // The member stays alive here, as one would whose forwarder has failed.
+    node.cx.timers.stop(Timer::Probe);
+    node.query("load", b"", &params, now).expect("accepted");
+    node.cx.on_queue(Place::untagged(addr(1)), SECOND);
+    cluster.nodes[1].cx.timers.stop(Timer::Probe);
+    cluster.run(SECOND);
+    assert_eq!(cluster.nodes[0].counters().reminders, 0);
+    cluster.run(15 * SECOND);
+    assert_eq!(cluster.nodes[0].counters().reminders, 1);
 }

@@ -67,6 +67,17 @@ fn a_verdict_counts_only_if_the_member_does_not_answer() {
 }
 
 #[test]
+fn a_member_that_the_batch_with_its_suspicion_misses_still_refutes_at_once() {
+    let mut cluster = suspected(&[], WARNING);
+    for node in (0..NODES).filter(|it| *it != 7) {
+        receive(&mut cluster, node, &[7], SUSPICION);
+    }
+    cluster.run(SECOND);
+    let suspects = |node: &Node| node.member("node-7").unwrap().suspected();
+    assert!(!cluster.nodes.iter().any(suspects));
+}
+
+#[test]
 fn a_verdict_without_a_suspicion_only_begins_one() {
     let mut cluster = suspected(&[], WARNING);
     silence(&mut cluster, 7);
@@ -221,9 +232,12 @@ fn a_verdict_waits_for_its_ping_while_others_have_used_up_the_limit() {
 fn many_verdicts_are_verified_by_a_sample() {
     let members: Vec<usize> = (10..50).collect();
     for (are_silent, failed) in [(true, &members[..]), (false, &[])] {
-        let mut cluster = suspected(&members, WARNING);
-        if are_silent {
-            cluster.down.extend(&members);
+        let mut cluster = suspected(&[], Duration::ZERO);
+        cluster.down.extend(&members);
+        receive(&mut cluster, 0, &members, SUSPICION);
+        cluster.run(WARNING);
+        if !are_silent {
+            cluster.down.clear();
         }
         receive(&mut cluster, 0, &members, VERDICT);
         cluster.run(SECOND * 7 / 10);

@@ -188,17 +188,10 @@ impl Paths {
         {
             return false;
         }
-        let site = Site::at(record.profile.position);
-        // A brief cut between two sites makes a peer of every node time out at once. Their searches would all be in flight
-        // when the link returns, and fill it.
-        let delay = match site == cx.site || self.has_detours() {
-            true => delay,
-            false => delay.max(cx.params.probe_interval),
-        };
         let key = cx.id() ^ record.profile.id.rotate_left(32) ^ cx.now.as_nanos();
         let search = Search {
             peer,
-            site,
+            site: Site::at(record.profile.position),
             paid: 0,
             round: 0,
             rounds,
@@ -272,8 +265,13 @@ impl Paths {
             search.pay(PACKETS_TO_DIAL, cx);
             self.challenge(search.peer, Route::Stream, members, cx);
         }
-        // Relays are most of the cost, so without a detour they get only what the budget can spare.
-        let may_relay = self.has_detours() || cx.can_afford(search.site, Priority::Speculative);
+        // A brief cut between two sites makes a peer of every node time out at once. Their relayed challenges would fill the
+        // link when it returns, so the direct one is awaited first.
+        let awaits_direct = search.round == 0 && search.site != cx.site && !self.has_detours();
+        // Relays are most of the cost, so without a detour they get only what the budget can spare. The first round has waited
+        // for that.
+        let has_budget = search.round == 0 || cx.can_afford(search.site, Priority::Speculative);
+        let may_relay = self.has_detours() || has_budget && !awaits_direct;
         // A stream that is only being dialled again should not lose to a relay.
         if may_relay && (!is_on_stream || search.round >= SHORT_ROUNDS) {
             self.try_relays(addr, search, members, cx);
@@ -281,7 +279,11 @@ impl Paths {
 
         // Without the lag, all rounds would enter a slow path before the first could be answered.
         let lag = members.lag(search.peer, cx);
-        search.due = cx.now + self.round_time(search.round, cx) + lag;
+        let time = match awaits_direct {
+            true => cx.params.probe_interval,
+            false => self.round_time(search.round, cx),
+        };
+        search.due = cx.now + time + lag;
         search.round += 1;
         if search.round == search.rounds {
             // This wait admits slow responses.

@@ -89,7 +89,9 @@ impl Paths {
                 && (is_last || !self.is_relayed(record.profile.addr))
                 && may_support_paths(&record.profile, cx)
         });
-        if is_untried && is_third && can_relay {
+        // Towards a small site, a whole round would cost more than the budget holds, and leave no poll for accepted work.
+        let is_affordable = self.has_detours() || cx.can_afford(search.site, Priority::Search);
+        if is_untried && is_third && can_relay && is_affordable {
             search.tried.push(relay);
             search.pay(2, cx);
             self.send(
