@@ -142,7 +142,9 @@ impl Detector {
         let is_in_site = |helper: &Profile| Site::at(helper.position) == site;
         if site != cx.site
             && !chosen.iter().any(|helper| is_in_site(helper))
-            && let Some(helper) = helpers(key, slot, members, cx, is_in_site).pop()
+            && let Some(helper) = helpers(key, slot, members, cx, is_in_site)
+                .into_iter()
+                .next()
         {
             chosen[0] = helper;
         }

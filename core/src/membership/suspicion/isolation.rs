@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::pings::MAX_PINGS;
+use super::FEW_SUSPECTS;
 use crate::context::Cx;
 use crate::context::delay::MAX_SICK_MEMBERS;
 use crate::member::Slot;
@@ -53,8 +53,8 @@ impl Members {
     /// Returns `true` if a suspect is one of so few that each can be verified by itself. Members that flap do not count
     /// against one that does not.
     pub(super) fn is_among_few(&self, slot: Slot, cx: &Cx) -> bool {
-        self.table.count(State::Suspect) <= MAX_PINGS
-            || !self.has_more_steady_suspects(MAX_PINGS) && !self.may_flap(slot, cx)
+        self.table.count(State::Suspect) <= FEW_SUSPECTS
+            || !self.has_more_steady_suspects(FEW_SUSPECTS) && !self.may_flap(slot, cx)
     }
 
     /// Returns `true` if more than `limit` suspects do not flap.
@@ -74,7 +74,7 @@ impl Members {
     pub(in crate::membership) fn on_refuted_suspicion(&mut self, slot: Slot, cx: &Cx) {
         // A healthy member refutes at once, so only a late refutation is a sign of flapping. After
         // an outage, thousands refute late through no fault of their own.
-        if self.has_lasted(slot, cx) && !self.has_more_steady_suspects(MAX_PINGS) {
+        if self.has_lasted(slot, cx) && !self.has_more_steady_suspects(FEW_SUSPECTS) {
             self.flapping.0.insert(slot, cx.now);
         }
     }

@@ -18,7 +18,7 @@
 //! - `verdicts`: how a large cluster starts the last round at all nodes
 //! - `isolation`: whether a failure is one of many
 //! - `set`: the suspicions that this node times
-//! - `pings`: the limit on the pings of all rounds
+//! - `pings`: the pings of all rounds
 //! - `accuser`: references to accusers
 
 pub(crate) mod accuser;
@@ -38,12 +38,14 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use self::accuser::Accuser;
-use self::pings::MAX_PINGS;
 use self::tolerance::Lead;
 use self::verdicts::Verdict;
 use super::scaling::{Scale, suspicion_timeouts};
 use crate::config::Config;
 use crate::time::{Instant, nanos};
+
+/// The most suspects that are verified one by one, with early rounds and second pings.
+const FEW_SUSPECTS: usize = 32;
 
 /// A member's time to refute. Independent confirmations shorten it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -96,8 +98,6 @@ pub(crate) enum Stage {
     PingedAgain { isolated: bool },
     /// A round has just ended without an answer.
     Silent { isolated: bool },
-    /// The last round has no ping of its own, because too many are in flight.
-    Unsampled,
     /// The member would have failed, but its answer may be in a queue.
     Deferred,
 }
@@ -326,7 +326,7 @@ impl Suspicion {
 
 /// Returns `true` if this many suspects can be verified one by one. More of them point to the network.
 pub(crate) const fn are_few(suspects: usize) -> bool {
-    suspects <= MAX_PINGS
+    suspects <= FEW_SUSPECTS
 }
 
 /// Returns how long a round takes: `probe_timeout` for the first ping, a fifth of it for the second.

@@ -1,4 +1,4 @@
-//! The verification pings in flight, and the limit on them.
+//! The verification pings in flight.
 
 use alloc::collections::VecDeque;
 
@@ -9,10 +9,6 @@ use crate::context::Cx;
 use crate::context::outbox::Output;
 use crate::member::Slot;
 use crate::time::Instant;
-
-/// Pings sent within the time of one round. When more suspicions end at once, the pinged members
-/// are a sample for the rest, so that a node's traffic does not grow with the size of an outage.
-pub(super) const MAX_PINGS: usize = 32;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Pings {
@@ -29,15 +25,20 @@ struct SentPing {
 }
 
 impl Pings {
-    /// Returns how many more pings the limit allows now.
-    pub(super) fn available(&mut self, cx: &Cx) -> usize {
+    /// Returns how many pings have been sent within the time of one round.
+    pub(super) fn in_flight(&mut self, cx: &Cx) -> usize {
+        self.expire(cx);
+        self.sent.len()
+    }
+
+    fn expire(&mut self, cx: &Cx) {
         let round = round_time(&cx.params);
         let expired = self.sent.partition_point(|ping| ping.at + round < cx.now);
         self.sent.drain(..expired);
-        MAX_PINGS.saturating_sub(self.sent.len())
     }
 
     pub(super) fn send(&mut self, suspect: Slot, cx: &mut Cx) {
+        self.expire(cx);
         let seq = cx.take_seq();
         self.sent.push_back(SentPing {
             at: cx.now,
@@ -56,8 +57,7 @@ impl Pings {
         Some(ping.suspect)
     }
 
-    /// Whether a suspect has answered during the round that ends now, or during the one before,
-    /// whose pings used up the limit.
+    /// Whether a suspect has answered during the round that ends now, or during the one before.
     pub(super) fn sample_answered(&self, cx: &Cx) -> bool {
         self.last_ack
             .is_some_and(|at| cx.now.since(at) <= 2 * round_time(&cx.params))

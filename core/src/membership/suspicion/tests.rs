@@ -142,7 +142,7 @@ fn a_ping_can_be_answered_until_the_very_end_of_its_round() {
     let mut pings = pings::Pings::default();
     pings.send(1, &mut cx);
     cx.now = cx.now + round_time(&cx.params);
-    assert_eq!(pings.available(&cx), MAX_PINGS - 1);
+    assert_eq!(pings.in_flight(&cx), 1);
     cx.now = cx.now + Duration::from_nanos(1);
-    assert_eq!(pings.available(&cx), MAX_PINGS);
+    assert_eq!(pings.in_flight(&cx), 0);
 }

@@ -5,7 +5,6 @@
 use core::time::Duration;
 
 use super::accuser::Accuser;
-use super::pings::MAX_PINGS;
 use super::verdicts::{Sampled, Verdict};
 use super::{Stage, Suspicion, VerdictState, round_time};
 use crate::context::Cx;
@@ -15,6 +14,9 @@ use crate::membership::scaling::Scale;
 use crate::membership::table::record::{Record, State};
 use crate::membership::{Change, Members, Source};
 use crate::time::Instant;
+
+/// The pings in flight from which only those of last rounds are sent.
+const MAX_OPTIONAL_PINGS: usize = 16;
 
 /// What the timer of a suspicion has led to.
 #[derive(Debug)]
@@ -150,14 +152,11 @@ impl Members {
                 Some((Stage::Silent { isolated }, until))
             }
             Stage::Silent { .. } if expired => None,
-            // The suspects that were pinged stand for this one. If any of them has answered, the
-            // network may be to blame, and this one waits for a ping of its own.
-            Stage::Unsampled if !self.pings.sample_answered(cx) => None,
             // The wait ends with a round of its own, because the member may have restarted since the last.
             Stage::Deferred => self
                 .defer(slot, suspicion, cx)
                 .or_else(|| Some(self.begin_round(slot, suspicion, cx))),
-            Stage::New | Stage::Waiting | Stage::Silent { .. } | Stage::Unsampled => {
+            Stage::New | Stage::Waiting | Stage::Silent { .. } => {
                 Some(self.begin_round(slot, suspicion, cx))
             }
         }
@@ -183,8 +182,6 @@ impl Members {
                 let wake = if few && reported { end } else { last_round };
                 return (Stage::Waiting, wake.min(last_round));
             }
-        } else if self.pings.available(cx) == 0 {
-            return (Stage::Unsampled, end);
         }
         self.ping(slot, suspicion, cx);
         if !few {
@@ -206,11 +203,9 @@ impl Members {
         Some((Stage::Deferred, cx.now + cx.params.probe_timeout))
     }
 
-    /// Returns `true` if an optional ping may be sent.
-    ///
-    /// Half of the limit is reserved for suspicions that are about to end.
+    /// Returns `true` if an optional ping may be sent. The first ping of a last round is never optional.
     fn can_spare_ping(&mut self, slot: Slot, cx: &Cx) -> bool {
-        self.is_among_few(slot, cx) && self.pings.available(cx) > MAX_PINGS / 2
+        self.is_among_few(slot, cx) && self.pings.in_flight(cx) < MAX_OPTIONAL_PINGS
     }
 
     fn ping(&mut self, suspect: Slot, suspicion: &Suspicion, cx: &mut Cx) {

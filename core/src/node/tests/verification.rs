@@ -125,11 +125,11 @@ fn a_refusal_ends_the_longer_round_of_a_member_that_lags() {
 }
 
 #[test]
-fn a_mass_failure_is_verified_by_a_sample_without_delay() {
+fn each_timed_suspect_of_a_mass_failure_gets_one_ping_without_delay() {
     let mut node = with_dead_peers(200);
     run(&mut node, 10, false);
     assert_eq!(node.alive_count(), 1);
-    assert_eq!(node.counters().verification_pings, 32);
+    assert_eq!(node.counters().verification_pings, 200);
 }
 
 #[test]

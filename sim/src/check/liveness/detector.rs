@@ -18,13 +18,13 @@ const FOLLOWED_NODES: usize = 16;
 /// With more suspects than this, a node does not wait for `refusal_timeout` to verify one.
 const FEW_SUSPECTS: usize = 32;
 
-/// The verification pings that a node may send within one round, which outlasts `probe_timeout`.
-const MAX_PINGS: u64 = 32;
+/// The verification pings that a node may send within one round, which outlasts `probe_timeout`, besides one for each peer.
+const SPARE_PINGS: u64 = 16;
 
 /// Checks the duration of suspicions against a model of Lifeguard, at the first 16 nodes.
 ///
 /// - No member fails before `refusal_timeout` or the minimum timeout, whichever is shorter.
-/// - A node sends at most 32 verification pings per round.
+/// - A node sends at most 16 verification pings per round, plus one for each peer.
 /// - If one node of a [steady](super::Calm) world stops, no suspicion of it outlasts the maximum
 ///   timeout. If its host is silent too, the first verdict takes the full timeout for its number of
 ///   confirmations.
@@ -146,8 +146,9 @@ impl Check for Suspicions {
                 }
                 let counters = world.node(index).map(Node::counters);
                 *total = counters.map_or(0, |it| it.verification_pings);
-                if *total > *before + MAX_PINGS {
-                    bail!("node {index} sent over {MAX_PINGS} verification pings in one round");
+                let limit = SPARE_PINGS + world.len() as u64 - 1;
+                if *total > *before + limit {
+                    bail!("node {index} sent over {limit} verification pings in one round");
                 }
             }
             _ => {}
