@@ -29,6 +29,7 @@ use self::pace::Pace;
 use self::queues::Queues;
 use crate::clock::LamportTime;
 use crate::context::Cx;
+use crate::context::delay::Place;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
 use crate::member::Slot;
@@ -38,7 +39,7 @@ use crate::membership::table::record::State;
 use crate::membership::{Members, scaling};
 use crate::rng::{Purpose, Rng};
 use crate::stats::QueueReport;
-use crate::time::Instant;
+use crate::time::{Instant, nanos};
 
 /// The capacity of the queue of updates, which the member table bounds. Checkpoints contain it, so
 /// it must fit on a 32-bit target.
@@ -137,11 +138,14 @@ impl Gossip {
             if eligible {
                 let counts = alone || record.state() == State::Alive;
                 let accused = cx.params.lifeguard.buddy && record.state() != State::Alive;
-                cx.push(Output::Gossip {
+                let gossip = Output::Gossip {
                     to: cx.dest(&record.profile),
                     accused: accused.then_some(slot),
                     counts,
-                });
+                };
+                if self.may_send_to(Place::of_member(&record.profile), cx) {
+                    cx.push(gossip);
+                }
                 wanted -= 1;
                 if wanted == 0 {
                     break;
@@ -155,6 +159,14 @@ impl Gossip {
         }
         // Without a target the timer stays off. A new member queues an update, which rearms it.
         true
+    }
+
+    /// Returns `true` unless a packet is skipped, to spare the full link to a peer's site. The longer its lag, the
+    /// more are. Gossip has no acks, so the budget cannot pace it.
+    fn may_send_to(&mut self, peer: Place, cx: &Cx) -> bool {
+        let lag = cx.site_lag(peer);
+        let interval = nanos(cx.params.gossip_interval);
+        lag.is_zero() || self.rng.below(interval + nanos(lag / 4)) < interval
     }
 
     /// Returns what a round takes from the token bucket: one gossip interval, or less for a single
