@@ -1,6 +1,6 @@
 //! The failure detector's timeouts, confirmations and health score follow Lifeguard.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serf_core::{
@@ -18,13 +18,13 @@ const FOLLOWED_NODES: usize = 16;
 /// With more suspects than this, a node does not wait for `refusal_timeout` to verify one.
 const FEW_SUSPECTS: usize = 32;
 
-/// The verification pings that a node may send within one round, which outlasts `probe_timeout`, besides one for each peer.
+/// The verification pings that a node may send within one round, which outlasts `probe_timeout`, besides one for each suspect.
 const SPARE_PINGS: u64 = 16;
 
 /// Checks the duration of suspicions against a model of Lifeguard, at the first 16 nodes.
 ///
 /// - No member fails before `refusal_timeout` or the minimum timeout, whichever is shorter.
-/// - A node sends at most 16 verification pings per round, plus one for each peer.
+/// - A node sends at most 16 verification pings per round, plus one for each of its suspects.
 /// - If one node of a [steady](super::Calm) world stops, no suspicion of it outlasts the maximum
 ///   timeout. If its host is silent too, the first verdict takes the full timeout for its number of
 ///   confirmations.
@@ -32,8 +32,8 @@ const SPARE_PINGS: u64 = 16;
 pub struct Suspicions {
     /// By observer, suspect and incarnation.
     open: BTreeMap<(usize, Name, u32), OpenSuspicion>,
-    /// By node: the local start of the current round, the pings before it, and all pings.
-    rounds: [(Instant, u64, u64); FOLLOWED_NODES],
+    /// By node.
+    rounds: [Round; FOLLOWED_NODES],
     /// By node: whether it has had a root since it started.
     has_had_root: [bool; FOLLOWED_NODES],
     lone: LoneFailure,
@@ -47,6 +47,38 @@ struct OpenSuspicion {
     began: Instant,
     size: usize,
     accuser: Option<usize>,
+}
+
+/// The verification pings of one node within a probe timeout.
+#[derive(Debug, Clone, Default)]
+struct Round {
+    /// The node's local time.
+    began: Instant,
+    pings_before: u64,
+    pings: u64,
+    /// The members that the node has suspected at any time in the round.
+    suspects: BTreeSet<Name>,
+}
+
+impl Round {
+    /// Judges the pings of a node that has handled its input.
+    fn judge(&mut self, index: usize, node: &Node, now: Instant) -> Verdict {
+        let has_ended = now.since(self.began) > node.params().probe_timeout;
+        if has_ended {
+            self.began = now;
+            self.pings_before = self.pings;
+        }
+        self.pings = node.counters().verification_pings;
+        let limit = SPARE_PINGS + self.suspects.len() as u64;
+        if self.pings > self.pings_before + limit {
+            bail!("node {index} sent over {limit} verification pings in one round");
+        }
+        if has_ended {
+            let is_suspect = |name: &Name| node.member(name).is_some_and(|it| it.suspected());
+            self.suspects.retain(is_suspect);
+        }
+        Ok(())
+    }
 }
 
 impl Suspicions {
@@ -123,11 +155,12 @@ impl Check for Suspicions {
         let now = || world.hosts[index].clock.local(seen.at);
         match (seen.what, self.rounds.get_mut(index)) {
             (What::Started { .. }, Some(round)) => {
-                *round = Default::default();
+                *round = Round::default();
                 self.has_had_root[index] = false;
                 self.open.retain(|key, _| key.0 != index);
             }
-            (What::Event(Event::Suspected { member, by }), Some(_)) => {
+            (What::Event(Event::Suspected { member, by }), Some(round)) => {
+                round.suspects.insert(member.name().clone());
                 let key = (index, member.name().clone(), member.incarnation());
                 let suspicion = OpenSuspicion {
                     began: now(),
@@ -139,16 +172,9 @@ impl Check for Suspicions {
             (What::Event(Event::Member(it)), _) if it.kind == MemberEventKind::Failed => {
                 self.on_verdict(seen, it)?;
             }
-            (What::Waits { .. }, Some((start, before, total))) => {
-                if now().since(*start) > world.hosts[index].params.probe_timeout {
-                    *start = now();
-                    *before = *total;
-                }
-                let counters = world.node(index).map(Node::counters);
-                *total = counters.map_or(0, |it| it.verification_pings);
-                let limit = SPARE_PINGS + world.len() as u64 - 1;
-                if *total > *before + limit {
-                    bail!("node {index} sent over {limit} verification pings in one round");
+            (What::Waits { .. }, Some(round)) => {
+                if let Some(node) = world.node(index) {
+                    round.judge(index, node, now())?;
                 }
             }
             _ => {}
