@@ -36,7 +36,7 @@ macro_rules! scenarios_hold {
 scenarios_hold! {
     searches_do_not_starve_repair: "187-searches-starve-repair",
     one_slow_peer_does_not_keep_a_search_from_its_relays: "407845-slow-peer-starves-a-search",
-    a_pause_continues_a_time_in_a_minority: "401367-pause-after-a-cut",
+    a_cut_just_before_a_pause_counts_towards_it: "401367-pause-after-a-cut",
     a_suspect_learns_of_its_suspicion_in_time: "401644-never-told",
     a_withdrawn_leave_is_no_verdict: "408191-withdrawn-leave",
     reminders_arrive_beside_sick_members: "401976-reminders-beside-sick-members",

@@ -130,8 +130,8 @@ impl Health {
         one == other || gaps.next().is_none()
     }
 
-    /// Returns the times in which `node` could not answer since shortly before `at`, newest first. Each ends with a hold, and
-    /// includes the outages before it if the node has had no fair chance to be heard in between.
+    /// Returns the holds of `node` since shortly before `at`, newest first. An outage continues into the next hold if the
+    /// node has had no fair chance to be heard in between.
     pub(super) fn stalls(&self, world: &World, node: usize, at: Instant) -> Vec<Gap> {
         let mut stalls: Vec<Gap> = Vec::new();
         for hold in world.hosts[node].holds.after(at - recovery(world), at) {
@@ -144,29 +144,25 @@ impl Health {
                 stalls.push(hold);
             }
         }
-        let is_long = |stall: &&mut Gap| stall.length() >= world.params.probe_interval;
-        for stall in stalls.iter_mut().filter(is_long) {
-            stall.from = self.cut_off_since(world, node, stall.from);
-        }
         stalls
     }
 
-    /// Returns since when `node` had been cut off from most others, if that lasted until less than a probe timeout before `at`.
-    /// Otherwise it returns `at`.
-    fn cut_off_since(&self, world: &World, node: usize, at: Instant) -> Instant {
-        let is_cut_off = |network: &Network| {
-            let is_cut = |&peer: &usize| peer != node && !network.are_neighbours(node, peer);
-            2 * world.running().filter(is_cut).count() > world.running().count()
+    /// Returns for how long some running member had been unable to reach `node`, if that lasted until less than a probe
+    /// timeout before `at`.
+    pub(super) fn cut_before(&self, world: &World, node: usize, at: Instant) -> Duration {
+        let is_cut = |network: &Network| {
+            let mut peers = world.running();
+            peers.any(|peer| peer != node && !network.are_neighbours(node, peer))
         };
         let since = at - world.params.probe_timeout;
-        let cuts = self.networks.gaps(since, world.now(), is_cut_off);
-        cuts.map(|cut| cut.from).fold(at, Instant::min)
+        let cuts = self.networks.gaps(since, world.now(), is_cut);
+        at.since(cuts.map(|cut| cut.from).fold(at, Instant::min))
     }
 
     /// Returns `true` if a time was shorter than a probe timeout, and the paths from `node` to most others were poor in it.
     fn was_unheard(&self, world: &World, node: usize, from: Instant, until: Instant) -> bool {
         let is_poor_peer = |&peer: &usize| {
-            let is_poor = |network: &Network| !network.is_good(node, peer, &world.params);
+            let is_poor = |network: &Network| passes_badly(network, world, node, peer);
             let mut gaps = self.networks.gaps(from, world.now(), is_poor);
             peer != node && gaps.any(|gap| gap.from <= from && until <= gap.until)
         };

@@ -30,8 +30,8 @@ const WITNESSES: usize = 3;
 ///   intervals.
 /// - If one stops, the other notices that as soon as in a calm cluster.
 /// - Neither marks the other as failed, unless that was unresponsive for its own shortest suspicion. Two pauses are one if it
-///   ran for less than a probe timeout in between, with poor paths to most others. A pause also continues a time in which it was
-///   cut off from most others.
+///   ran for less than a probe timeout in between, with poor paths to most others. If some member could not reach it just before a
+///   pause, that time counts too, up to a probe interval and a third of the suspicion.
 #[derive(Debug, Clone)]
 pub(crate) struct Pairs {
     work: Books<Health>,
@@ -194,11 +194,13 @@ impl Pairs {
             })
             // This visits every node, so it comes last.
             .or_else(|| {
-                health
-                    .stalls(world, member, at)
-                    .into_iter()
-                    .any(|stall| stall.length() >= shortest)
-                    .then_some(Excuse::Unresponsive)
+                // A prober that was cut off from the member may have begun to wait before the pause.
+                let head_start = world.params.probe_interval + shortest / 3;
+                let silence = |stall: Gap| {
+                    stall.length() + health.cut_before(world, member, stall.from).min(head_start)
+                };
+                let mut silences = health.stalls(world, member, at).into_iter().map(silence);
+                (silences.any(|it| it >= shortest)).then_some(Excuse::Unresponsive)
             });
         if !world.excuses(Duty::PairPatience, excuse) {
             let found = format!(
