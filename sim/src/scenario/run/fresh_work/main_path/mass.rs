@@ -73,9 +73,11 @@ impl FreshWork<'_> {
         let cut = self.world.cut(cut);
         // Any root, and any forwarder on the way down, may be in the zone.
         let timeouts = (LOST_ROOTS + HOPS) * self.bypass_time();
-        self.spreads("one of many suspicions", &zone, timeouts, is_accused)?;
-        // An outage harms local health. The node that broadcasts its own verdict may then take longer.
-        self.spreads_to_all_but(1, "one of many failures", &zone, timeouts, |it| {
+        // So many bypasses can use up a forwarder's budget, which leaves its range to repair. Only the end result is
+        // guaranteed for all nodes, but a broken batch would miss most of them.
+        let late = self.nodes.len() / 10;
+        self.spreads_to_all_but(late, "one of many suspicions", &zone, timeouts, is_accused)?;
+        self.spreads_to_all_but(late, "one of many failures", &zone, timeouts, |it| {
             it.status() == Status::Failed
         })?;
         let is_alone = |world: &World, side: &[usize]| {
