@@ -235,7 +235,10 @@ impl<'a> Comparison<'a> {
             incarnation,
             is_dead,
         };
-        if news.state == Some(State::Alive) && news.slot != Some(cx.me) {
+        // A suspect that this list has just added waits too. The size of the cluster, and so its timeout, is not known yet.
+        let is_alive = |record: &Record| record.state() == State::Alive;
+        let is_added = || !is_dead && members.named(name).is_some_and(is_alive);
+        if (news.state == Some(State::Alive) || is_added()) && news.slot != Some(cx.me) {
             self.accused.push(accused);
             return None;
         }

@@ -61,3 +61,22 @@ fn a_newcomer_that_leaves_at_once_is_listed_as_left() {
         assert_eq!(cluster.status(observer, NEWCOMER), Some(Status::Left));
     }
 }
+
+#[test]
+fn a_newcomer_gives_a_suspect_the_timeout_of_the_whole_cluster() {
+    let (size, suspect) = (30, 1);
+    let mut cluster = Cluster::joined(size, Config::lan());
+    cluster.sever(suspect..suspect + 1, 0..size + 1);
+    let is_suspected = |node: &Node| node.member(&name(suspect)).is_some_and(|it| it.suspected());
+    while !is_suspected(&cluster.nodes[0]) {
+        cluster.run(SECOND / 10);
+    }
+    let mut newcomer = node(size, Config::lan(), 1, cluster.now);
+    newcomer.join(&[addr(0)], cluster.now).unwrap();
+    cluster.nodes.push(newcomer);
+    // The minimum timeout is 4 s with up to ten members, and 5.9 s with 31.
+    cluster.run(5 * SECOND);
+    assert!(is_suspected(&cluster.nodes[size]));
+    cluster.run(3 * SECOND);
+    assert_eq!(cluster.status(size, suspect), Some(Status::Failed));
+}
