@@ -169,6 +169,13 @@ impl Census {
 
     /// Begins a step. Returns `false` if the census is over.
     pub(super) fn begin_step(&mut self, members: &Members, cx: &mut Cx) -> bool {
+        // A witness that is gone gets no ping, so its earlier answers would vouch for this node for ever.
+        let is_live = |slot: &Slot| members.get(*slot).is_some_and(|it| it.state().is_live());
+        let had_witnesses = !self.witnesses.is_empty();
+        self.witnesses.retain(is_live);
+        if had_witnesses && self.witnesses.is_empty() {
+            return false;
+        }
         let is_large_side = self.silent.len() < self.witnesses.len() * SILENT_PER_WITNESS;
         let is_outdated =
             !self.witnesses.is_empty() && self.has_lasted(self.patience + LIFETIME_PROBES, cx);

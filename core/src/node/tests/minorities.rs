@@ -34,6 +34,17 @@ fn a_node_that_hears_no_peer_says_so_and_accuses_few() {
 }
 
 #[test]
+fn a_node_whose_only_witness_has_left_accuses_few() {
+    let mut cluster = cluster();
+    cluster.sever(0..2, 2..NODES);
+    cluster.run(10 * SECOND);
+    assert_eq!(side(&cluster, 0), Side::Minority);
+    cluster.nodes[1].leave(cluster.now).unwrap();
+    cluster.run(20 * SECOND);
+    assert!(cluster.nodes[0].counters().suspicions < 20);
+}
+
+#[test]
 fn a_short_outage_of_a_minority_makes_few_members_refute() {
     let mut cluster = cluster();
     cluster.sever(0..3, 3..NODES);
