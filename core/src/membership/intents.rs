@@ -9,6 +9,7 @@ use crate::context::Cx;
 use crate::event::Cause;
 use crate::intent::Intent;
 use crate::member::{Name, Slot, Status};
+use crate::membership::table::record::State;
 use crate::wire::message::{LeaveIntent, MemberTime, Message, RawName, SerfMessage};
 
 /// The result of applying an intent.
@@ -134,17 +135,17 @@ impl Members {
         Intent::leave(self.clock.tick())
     }
 
-    /// Returns the name of a pinging member that is dead or leaving here, so that the ack can
+    /// Returns the name of a pinging member that is a suspect, dead or leaving here, so that the ack can
     /// notify it. This extends Lifeguard's buddy system.
     #[inline]
-    pub(crate) fn name_if_departed(&self, name: RawName<'_>, cx: &Cx) -> Option<Name> {
+    pub(crate) fn name_to_notify(&self, name: RawName<'_>, cx: &Cx) -> Option<Name> {
         let table = &self.table;
-        let gone = cx.params.lifeguard.buddy && table.len() > table.live();
-        if !gone && table.leaving() == 0 {
+        let has_accused = cx.params.lifeguard.buddy && table.len() > table.count(State::Alive);
+        if !has_accused && table.leaving() == 0 {
             return None;
         }
         let record = table.get(table.find(name)?)?;
-        let notify = record.is_leaving() || (gone && !record.state().is_live());
+        let notify = record.is_leaving() || (has_accused && record.state() != State::Alive);
         notify.then(|| record.profile.name.clone())
     }
 

@@ -21,7 +21,7 @@ impl Node {
         {
             return;
         }
-        let notify = self.members.name_if_departed(ping.source_name, &self.cx);
+        let notify = self.members.name_to_notify(ping.source_name, &self.cx);
         let to = given_or(ping.source, from);
         // A ping in this node's name from another address reveals a name conflict. The checksums need not show it.
         if ping.source_name == self.cx.name && !same_endpoint(to, self.cx.addr) {

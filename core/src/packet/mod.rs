@@ -173,16 +173,17 @@ impl Packer<'_> {
         let notify = notify.zip(name.as_ref());
         let accusation = notify.and_then(|(notify, name)| {
             let record = self.members.named(notify.into())?;
-            let by = match record.state() {
-                State::Alive | State::Suspect => return self.members.leave_notice(notify.into()),
-                State::Dead => name,
-                State::Left => notify,
-            };
-            Some(Message::Dead(Accusation {
+            let by = |accuser| Accusation {
                 incarnation: record.incarnation,
                 name: notify.into(),
-                from: by.into(),
-            }))
+                from: accuser,
+            };
+            match record.state() {
+                State::Suspect if !record.is_leaving() => Some(Message::Suspect(by(name.into()))),
+                State::Alive | State::Suspect => self.members.leave_notice(notify.into()),
+                State::Dead => Some(Message::Dead(by(name.into()))),
+                State::Left => Some(Message::Dead(by(notify.into()))),
+            }
         });
         // During a name conflict the receiver may be the claimant, so gossip could be wasted.
         let fill = match self.queries.is_voting() {

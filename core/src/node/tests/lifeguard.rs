@@ -115,6 +115,34 @@ fn the_buddy_system_puts_the_suspicion_first_in_a_packet_to_the_suspect() {
     assert_eq!(accusations_in_probe(Lifeguard::ON).get(1), Some(&true));
 }
 
+#[test]
+fn the_buddy_system_tells_a_suspect_in_the_ack_of_its_own_ping() {
+    let no_buddy = Lifeguard {
+        buddy: false,
+        ..Lifeguard::ON
+    };
+    for (lifeguard, is_told) in [(Lifeguard::ON, true), (no_buddy, false)] {
+        let mut cluster = unacknowledged(lifeguard);
+        accuse(&mut cluster, 3, 0);
+        // The gossip of the suspicion has ended by then, and cannot ride on the ack.
+        cluster.run(3 * SECOND);
+        let (target, source) = (name(0), name(3));
+        let ping = packet(&Message::Ping(Ping {
+            seq: 1,
+            target: (&target).into(),
+            source: addr(3),
+            source_name: (&source).into(),
+        }));
+        cluster.nodes[0].handle_datagram(addr(3), &ping, cluster.now);
+        let mut ack = Vec::new();
+        let action = cluster.nodes[0].poll_action(&mut ack);
+        assert!(matches!(action, Action::SendDatagram { to } if to == addr(3)));
+        let mut messages = read_packet(&ack).expect("a packet").flatten();
+        let is_accusation = |it| matches!(it, Message::Suspect(it) if it.name == source);
+        assert_eq!(messages.any(is_accusation), is_told);
+    }
+}
+
 /// Returns which of two suspect or dead members get their accusation first in a gossip packet.
 fn accused_first_in_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAddr> {
     let mut lone = Cluster::joined(3, config(lifeguard));
