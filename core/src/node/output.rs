@@ -144,7 +144,7 @@ impl Node {
                     .insert_new(seq, &member.name, member.addr, now);
                 let envelope = &self.transport.envelope;
                 envelope.offer_primary_key(seq, member, &mut self.cx);
-                if self.members.needs_refusal(suspect, &self.cx) {
+                if self.members.try_to_dial(suspect, &mut self.cx) {
                     self.transport.streams.test_refusal(member, &mut self.cx);
                 }
                 // Every node verifies a crash, so only those that know of a partial partition search.

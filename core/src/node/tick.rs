@@ -162,10 +162,18 @@ impl Node {
     /// Starts indirect probes and a stream ping after a probe timeout.
     fn ask_helpers(&mut self) {
         let Self { cx, members, .. } = self;
-        if self.detector.waits_for_lag(members, cx) || !self.detector.may_ask_helpers(members, cx) {
+        if self.detector.waits_for_lag(members, cx) {
             return;
         }
-        if let Some(target) = self.detector.target().and_then(|slot| members.get(slot)) {
+        let target = self.detector.target().and_then(|slot| members.get(slot));
+        if let Some(target) = target {
+            let site = Site::at(target.profile.position);
+            self.paths.on_timeout(target.profile.addr, site, cx);
+        }
+        if !self.detector.may_ask_helpers(members, cx) {
+            return;
+        }
+        if let Some(target) = target {
             self.transport
                 .envelope
                 .on_probe_timeout(target.profile.addr, cx);

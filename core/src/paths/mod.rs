@@ -143,7 +143,19 @@ impl Paths {
                 return false;
             }
         }
+        self.on_timeout(peer, site, cx);
+        // All members of a silent site need the same path, so one search is enough.
+        if cx.is_silent(site) && !self.has_detours() {
+            return self.searches.is_empty();
+        }
         timeouts >= self.timeouts_before_search(peer, site, cx) && self.has_room_to_search(peer)
+    }
+
+    /// Counts a timeout towards the silence of a site, unless a detour already shows that paths do fail.
+    pub(crate) fn on_timeout(&self, peer: SocketAddr, site: Site, cx: &mut Cx) {
+        if !self.has_detours() {
+            cx.on_timeout(site, peer);
+        }
     }
 
     /// Returns how long a round of a search waits. While there are detours, all rounds begin within a probe timeout,

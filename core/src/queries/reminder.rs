@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{MAX_OPEN, QueryHandler};
 use crate::context::Cx;
 use crate::context::budget::{PACKET_COST, Priority, Site};
+use crate::context::delay::Place;
 use crate::context::dest::{Dest, KeyChoice};
 use crate::context::outbox::Output;
 use crate::context::peer::Peer;
@@ -97,7 +98,7 @@ impl QueryHandler<'_> {
                     is_done &= self.remind_member(&record.profile, &query);
                 }
             }
-            // One slow peer can look like a queue, and nothing else would bring the query to a healthy member.
+            // Nothing else would bring the query to a member that has only seemed to be behind a queue.
             if !is_done {
                 let query = Arc::unwrap_or_clone(query);
                 self.state.reminders.plan(query, self.cx);
@@ -108,11 +109,10 @@ impl QueryHandler<'_> {
     /// Resends a query to one member. The answers may only be waiting in a queue, which reminders would lengthen, so each
     /// is a guess. Returns `false` if it has to wait until a queue has drained.
     fn remind_member(&mut self, member: &Profile, query: &Arc<QueuedQuery>) -> bool {
-        let site = Site::at(member.position);
         // A link waits for the budget, and is refunded when the member acknowledges. So the reminders of many healthy
         // members all arrive, even if a few sick ones have used up the budget.
         if member.tree && self.cx.tree && !query.is_about_keys() {
-            if self.cx.is_congested(site) {
+            if self.cx.is_behind_queue(Place::of_member(member)) {
                 return false;
             }
             self.cx.counters.reminders += 1;
@@ -122,6 +122,7 @@ impl QueryHandler<'_> {
             return true;
         }
         let cost = PACKET_COST + query.payload_len();
+        let site = Site::at(member.position);
         if self.cx.try_spend(site, Priority::Evidence, cost) {
             let to = self.cx.dest(member);
             self.remind_in_other_keys(to, query);

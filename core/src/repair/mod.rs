@@ -16,6 +16,7 @@
 //! its neighbours on the ring, by sending them a summary, and stops comparing checksums with other peers. A fetch
 //! ends if neighbours supply its data sooner. A site therefore gets its backlog over a slow link about once.
 //!
+//! - `start`: who begins a repair, and what that costs
 //! - `steps`: comparing checksums, and answering peers
 //! - `gaps`: asking for gaps, and giving them up
 //! - `peers`: whom to ask
@@ -27,6 +28,7 @@ mod fetch;
 mod gaps;
 mod peers;
 pub(crate) mod sites;
+mod start;
 mod steps;
 mod topics;
 
@@ -76,6 +78,8 @@ struct Schedule {
     backoff: Backoff,
     /// When a piece of a backlog last arrived.
     backlog_at: Option<Instant>,
+    /// When a repair last ended, or this node asked for one.
+    attempted_at: Instant,
     /// Fruitless repairs of the current difference.
     fruitless: u8,
     /// The checksums of the last difference: this node's, the peer's, and that of the members.
@@ -126,9 +130,7 @@ pub(crate) struct Repair {
     /// The checksums that precede the ping, indirect ping or ack in the packet being read.
     pub(crate) received: Option<Checksums>,
     agreed_until: Instant,
-    /// When this node last paid for an offer.
-    offered_at: Instant,
-    /// When it last paid for a request whose gaps had all timed out.
+    /// When this node last paid for a request whose gaps had all timed out.
     asked_at: Instant,
     topics: [Schedule; Topic::COMPARED.len()],
     /// Limits the work for peers.
@@ -256,8 +258,22 @@ impl Repair {
     }
 
     /// Ends a fetch because the peer's summary shows no difference.
-    pub(crate) fn on_equal_summary(&mut self, topic: Topic, peer: SocketAddr) {
+    pub(crate) fn on_equal_summary(&mut self, topic: Topic, peer: SocketAddr, cx: &Cx) {
         self.fetches.remove(topic, peer);
+        self.on_attempt(topic, cx);
+    }
+
+    fn on_attempt(&mut self, topic: Topic, cx: &Cx) {
+        self.topics[topic as usize].attempted_at = cx.now;
+    }
+
+    /// Returns since when a topic has had no repair; `None` if one is in flight, or would be ignored.
+    fn idle_since(&self, topic: Topic, cx: &Cx) -> Option<Instant> {
+        let schedule = &self.topics[topic as usize];
+        let is_busy = self.fetches.in_flight(topic, cx) > 0
+            || schedule.backoff.is_active(cx)
+            || self.is_receiving_backlog(topic, cx);
+        (!is_busy).then_some(schedule.attempted_at)
     }
 
     /// Notes that a delta or a fragment of one has arrived from a peer.
@@ -274,6 +290,7 @@ impl Repair {
         cx: &Cx,
     ) -> bool {
         let ended = self.fetches.on_delta(topic, peer);
+        self.on_attempt(topic, cx);
         let has_more = delta.is_truncated || ended.is_some_and(|it| it.may_have_more(delta.bytes));
         // Without a fetch, this is the late answer to a request that has been sent to another peer.
         let is_overtaken = ended.is_none_or(|it| it.is_overtaken);

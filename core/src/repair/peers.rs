@@ -23,6 +23,12 @@ impl RepairHandler<'_> {
     /// Like [`random_repair_peer`](Self::random_repair_peer), but prefers this node's site. When a partition heals,
     /// all nodes ask at once, and the link between two sites may be slow.
     pub(super) fn random_peer_in_site(&mut self) -> Option<Peer> {
+        self.random_near_peer()
+            .or_else(|| self.random_repair_peer())
+    }
+
+    /// Returns a member of this node's site that answers promptly, if there is one.
+    pub(super) fn random_near_peer(&mut self) -> Option<Peer> {
         let key = self.rng.next_u64();
         let is_near = |slot, record: &Record| {
             record.state() == State::Alive
@@ -30,8 +36,7 @@ impl RepairHandler<'_> {
                 && self.cx.peer_delay(record.profile.addr).is_zero()
                 && !sites::is_far(slot, self.members, self.cx)
         };
-        let near = self.repair_peer(self.members.random(key, self.cx, is_near));
-        near.or_else(|| self.random_repair_peer())
+        self.repair_peer(self.members.random(key, self.cx, is_near))
     }
 
     pub(super) fn repair_peer(&self, member: Option<&Record>) -> Option<Peer> {

@@ -18,8 +18,7 @@ const FETCHERS: u64 = 2;
 
 /// Returns `true` if a member is in another site.
 pub(crate) fn is_far(slot: Slot, members: &Members, cx: &Cx) -> bool {
-    let is_healing = || cx.partition.has_reunited(super::backlog_time(cx), cx);
-    cx.partition.has_separated(slot) && is_healing() || members.is_in_other_region(slot, cx)
+    cx.partition.has_separated(slot) && cx.is_healing() || members.is_in_other_region(slot, cx)
 }
 
 /// Returns the neighbours on the ring that were on this side of the latest partition.

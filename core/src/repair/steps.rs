@@ -1,30 +1,24 @@
 //! The steps of repair: comparing checksums, and answering peers.
 
-use core::time::Duration;
-
 use super::fetch::MAX_BUDGET;
 use super::{Applied, Repair, RequestKind, sites};
 use crate::batch::{Batcher, uses_batches};
 use crate::broadcast::Broadcast;
 use crate::clock::LamportClock;
 use crate::context::Cx;
-use crate::context::budget::{PACKET_COST, Priority, Site};
+use crate::context::budget::Priority;
+use crate::context::delay::Place;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::events::Events;
 use crate::kv::States;
-use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
 use crate::probe::Detector;
 use crate::reconcile::{Request, summarize};
 use crate::rng::Rng;
-use crate::time::Instant;
 use crate::wire::message::{Checksums, Payload, RepairMessage, RepairStep, SyncExtension, Topic};
 use crate::wire::native::Items;
-
-/// Probe intervals without an offer, or without a request for old gaps, after which the next one is overdue.
-const OVERDUE_PROBES: u32 = 2;
 
 /// Repair, with the data that it compares and the parts that it uses while it handles one input.
 pub(crate) struct RepairHandler<'a> {
@@ -99,86 +93,6 @@ impl RepairHandler<'_> {
             let _ = self.query_clock.witness(theirs.query_clock.before(1));
         }
         Some(self.repair.compare(own, theirs, self.cx))
-    }
-
-    /// Offers a peer the repair of a topic that differs, by sending it a summary.
-    ///
-    /// Checksums also differ while a broadcast is only in flight, so the offer is a guess. It is
-    /// made only if it is that peer's turn, and the budget can spare it.
-    pub(crate) fn offer(&mut self, topic: Topic, peer: impl Fn(&Members) -> Option<&Record>) {
-        let member = peer(self.members).filter(|member| self.has_turn(member));
-        if let Some(peer) = self.repair_peer(member)
-            && self.pay_for_offer(&peer)
-        {
-            self.send_summary(&peer, topic, Delivery::Once);
-        }
-    }
-
-    /// Pays for an offer, and returns `false` if the budget cannot afford that.
-    ///
-    /// Most offers find nothing, so they only use what the budget can spare. But repair is the last resort of all other
-    /// mechanisms, and searches for a few sick members can take that for ever. An offer that is overdue therefore comes first,
-    /// unless the path has a queue.
-    fn pay_for_offer(&mut self, peer: &Peer) -> bool {
-        // The offers of all topics that differ from one peer's are made at the same time.
-        let last = self.repair.offered_at;
-        let is_overdue = last == self.cx.now || self.is_overdue(last);
-        let priority = match is_overdue && !self.cx.is_congested(Site::at(peer.position)) {
-            true => Priority::Evidence,
-            false => Priority::Speculative,
-        };
-        let is_paid = self.pay(peer, priority);
-        if is_paid {
-            self.repair.offered_at = self.cx.now;
-        }
-        is_paid
-    }
-
-    /// Returns `true` if the successor of a message that was paid for at `last` has waited long enough for the budget.
-    pub(super) fn is_overdue(&self, last: Instant) -> bool {
-        self.cx.now.since(last) >= self.cx.params.probe_interval * OVERDUE_PROBES
-    }
-
-    /// Pays for a message that begins a repair, and returns `false` if the budget cannot afford that.
-    pub(super) fn pay(&mut self, peer: &Peer, priority: Priority) -> bool {
-        // The message would wait for the poll of a failing link, which comes last in the budget. Paying for further
-        // messages would keep that poll unaffordable for ever.
-        if self.broadcast.is_failing(peer.id) && self.broadcast.is_sending(peer.id) {
-            return false;
-        }
-        self.cx
-            .try_spend(Site::at(peer.position), priority, 2 * PACKET_COST)
-    }
-
-    #[cold]
-    fn has_turn(&self, member: &Record) -> bool {
-        let slot = self.members.table().find((&member.profile.name).into());
-        let far = slot.filter(|&slot| sites::is_far(slot, self.members, self.cx));
-        far.is_none_or(|far| sites::has_turn(far, self.members, self.cx))
-    }
-
-    /// Handles the checksums on the direct ack of a probe.
-    #[inline]
-    pub(crate) fn on_probe_ack(&mut self, theirs: Checksums, slot: Slot, round_trip: Duration) {
-        let Some(topics) = self.compare(theirs, &move |members| members.get(slot)) else {
-            return;
-        };
-        for topic in topics {
-            // Neighbours do not pass member updates on, so turns alone would leave most of a site
-            // waiting. This node therefore asks for them, but only if the ack was in time: on a
-            // full link, views differ because batches are queued, and repairs would add to that.
-            let lacks_turn = |member| !self.has_turn(member);
-            let needs_members = topic == Topic::Members
-                && round_trip <= self.cx.params.probe_timeout
-                && self.members.get(slot).is_some_and(lacks_turn);
-            if !needs_members {
-                self.offer(topic, |members| members.get(slot));
-            } else if let Some(peer) = self.repair_peer(self.members.get(slot))
-                && self.pay_for_offer(&peer)
-            {
-                self.send_repair(&peer, topic, RepairStep::Continue, &[], Delivery::Once);
-            }
-        }
     }
 
     /// Schedules a repair of the members, from a refutation until local health has recovered. The node may
@@ -283,13 +197,13 @@ impl RepairHandler<'_> {
         let is_backlog = self.repair.fetches.awaits_summary(topic, addr)
             || self.repair.is_receiving_backlog(topic, self.cx);
         // The peer has paid for its offer, and the request answers it. Only a queue makes that answer a guess too.
-        let is_free = is_backlog || !self.cx.is_congested(Site::at(peer.position));
+        let is_free = is_backlog || !self.cx.is_behind_queue(Place::of_link(peer));
         if !(is_free || self.pay(peer, Priority::Evidence)) || !self.repair.may_serve(self.cx) {
             return;
         }
         let max_listed = self.repair.max_listed(topic, addr);
         let Some(mut request) = Request::comparing(self.entries(topic), summary, max_listed) else {
-            return self.repair.on_equal_summary(topic, addr);
+            return self.repair.on_equal_summary(topic, addr, self.cx);
         };
         request.since = match topic {
             Topic::Members => self.members.clock.time().get(),
@@ -340,7 +254,7 @@ impl RepairHandler<'_> {
         {
             self.send_repair(peer, topic, RepairStep::Continue, &[], Delivery::Reliable);
         }
-        if is_progress && self.repair.is_receiving_backlog(topic, self.cx) {
+        if is_progress && self.may_pass_on(topic) {
             self.offer_to_neighbours(topic, Some(peer.id));
         }
     }
@@ -364,7 +278,7 @@ impl RepairHandler<'_> {
     }
 
     #[cold]
-    fn send_summary(&mut self, to: &Peer, topic: Topic, delivery: Delivery) {
+    pub(super) fn send_summary(&mut self, to: &Peer, topic: Topic, delivery: Delivery) {
         // While batches are held back, the members differ between any two nodes.
         let is_futile = topic == Topic::Members && self.cx.spares_relays();
         if !is_futile && self.repair.may_serve(self.cx) {
@@ -399,7 +313,7 @@ impl RepairHandler<'_> {
         self.send_repair(to, topic, RepairStep::Request { budget }, &body, delivery);
     }
 
-    fn send_repair(
+    pub(super) fn send_repair(
         &mut self,
         to: &Peer,
         topic: Topic,

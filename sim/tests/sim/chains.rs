@@ -45,7 +45,9 @@ fn a_chain_says_where_the_event_waited() {
 #[test]
 fn a_dead_forwarder_is_found_among_many_nodes() {
     let faults = "fault = [{ at = '19999ms', power_off.nodes = '1..9' }, { at = '19999ms', pause.nodes = 150 }]";
-    let (chain, text) = explained(200, &format!("{faults}\n{EVENTS}"));
+    // A repair could overtake the bypass, and take the event past many neighbours.
+    let no_repair = "config.push_pull_interval = '0s'";
+    let (chain, text) = explained(200, &format!("{no_repair}\n{faults}\n{EVENTS}"));
     assert!(text.contains("dropped: the receiver is down"), "{text}");
     assert!(chain.faults == [0] && chain.names.len() <= 10, "{text}");
 }

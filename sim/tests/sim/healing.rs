@@ -104,9 +104,12 @@ fn repairs_of_the_members_keep_no_link_full() -> Result<(), Failure> {
         ("cluster.nodes", "120"),
         ("network.regions.nodes", "[60, 60]"),
     ];
-    let healing = two_sites_with(&untagged).measure_healing(Backlog::Events, 500, 16_000, 9)?;
-    assert!(healing.backlog.is_some_and(|it| it < 120.0), "{healing:?}");
-    assert_eq!(healing.failures + healing.missed, 0, "{healing:?}");
+    let trial = two_sites_with(&untagged);
+    for seed in 8..12 {
+        let healing = trial.measure_healing(Backlog::Events, 500, 16_000, seed)?;
+        assert!(healing.backlog.is_some_and(|it| it < 120.0), "{healing:?}");
+        assert_eq!(healing.failures + healing.missed, 0, "{healing:?}");
+    }
     Ok(())
 }
 

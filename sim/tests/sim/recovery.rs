@@ -141,10 +141,12 @@ fn full_tables() -> Trial {
 
 #[test]
 fn the_deadline_counts_from_when_no_table_is_full_of_stale_members() {
-    let report = full_tables().run(0);
+    let trial = full_tables();
+    // Counted from the last fault, the deadline would have been missed in such a seed.
+    let mut reports = (0..30).map(|seed| trial.run(seed));
+    let late = reports.find(|report| report.converged_after > Some(40.0));
+    let report = late.expect("some seed converges late");
     assert!(report.held(), "{report}");
-    // Counted from the last fault, the deadline would have been missed.
-    assert!(report.converged_after > Some(40.0), "{report}");
 }
 
 #[test]

@@ -182,3 +182,22 @@ fn a_brief_cut_between_the_sites_of_a_small_cluster_causes_no_storm_of_suspicion
         assert!(report.held(), "{report}");
     }
 }
+
+#[test]
+fn the_first_events_across_a_partial_partition_between_tagged_sites_take_five_seconds() {
+    for partition in ["other = '30..60'", "traffic = 'datagrams'"] {
+        let text = format!(
+            "lasts = '25s'
+            cluster = {{ nodes = 90, joined = true, region_tags = true }}
+            network.regions = {{ nodes = [30, 30, 30], distances = [['0s', '20ms', '30ms'], ['20ms', '0s', '30ms'], ['30ms', '30ms', '0s']] }}
+            work = [{{ every = '250ms', from = '2s', until = '18s', event.payload = 100 }}]
+            fault = [{{ at = '10s', partition = {{ side = '0..30', {partition} }} }}]
+            expect = {{ delivered_to_all_within = '5s', taken_for_failed = 0 }}"
+        );
+        let trial = Trial::parse(&text).unwrap();
+        for seed in 0..3 {
+            let report = trial.run(seed);
+            assert!(report.held(), "{partition}: {report}");
+        }
+    }
+}

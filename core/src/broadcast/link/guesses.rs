@@ -8,7 +8,7 @@ use crate::broadcast::congestion::Flight;
 use crate::broadcast::item::Item;
 use crate::context::Cx;
 use crate::context::budget::{POLLS_PER_ANSWER, POLLS_PER_DELIVERY, Priority, Site};
-use crate::context::delay::{longest_prompt_wait, retry_margin};
+use crate::context::delay::{Place, longest_prompt_wait, retry_margin};
 use crate::time::Instant;
 
 /// Probe intervals after a timeout for which a link counts as lossy.
@@ -42,19 +42,25 @@ impl Link {
     #[inline]
     pub(super) fn priority(&self, cx: &Cx) -> Option<Priority> {
         let next = self.queue.front()?;
+        // If a whole site is silent, a search is more likely to help than a poll.
+        let retry = || match cx.is_silent(self.site()) {
+            true => Priority::Evidence,
+            false => Priority::Retry,
+        };
         if !self.is_silent() {
             // A new link's first poll is free. A small side of a partition has to poll nearly all
             // members to find its own, and no budget could be that large. A link has only one first
-            // poll, and pays even for that if it crosses to another site or a late ack has shown a queue.
+            // poll, and pays even for that if it crosses to another site or would wait in a queue.
             let is_first_poll = || self.last_sent == Instant::ZERO && self.must_poll(cx);
-            let has_room = || self.site() == cx.site && !cx.is_congested(self.site());
+            let has_room =
+                || self.site() == cx.site && !cx.is_behind_queue(Place::of_link(&self.peer));
             let is_free = !self.is_guess(next) || is_first_poll() && has_room();
-            return (!is_free).then_some(Priority::Retry);
+            return (!is_free).then(retry);
         }
         // A peer that is silent too when it is to replace a forwarder is probably behind the same fault.
         match next.is_guess || self.is_failing() {
             true => Some(Priority::Failing),
-            false => Some(Priority::Retry),
+            false => Some(retry()),
         }
     }
 

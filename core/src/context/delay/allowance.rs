@@ -46,6 +46,8 @@ pub(super) struct SharedDelay {
     pub(super) allowance: Allowance,
     /// The peer that was late last, and when.
     latest: Option<(SocketAddr, Instant)>,
+    /// The other peer that was late before that one. The first may have fallen silent, and then cannot end the delay.
+    previous: Option<SocketAddr>,
     /// Since when there has been a delay without a break.
     since: Instant,
     /// Until then, a ping that tests the delay may still be answered.
@@ -59,9 +61,9 @@ impl SharedDelay {
         !self.allowance.at(now).is_zero() && self.latest.is_some_and(confirms)
     }
 
-    /// Returns `true` if this peer was the last to be late.
+    /// Returns `true` if this peer is one of the last two that were late.
     pub(super) fn stems_from(&self, peer: SocketAddr) -> bool {
-        self.latest.is_some_and(|(latest, _)| latest == peer)
+        self.latest.is_some_and(|(latest, _)| latest == peer) || self.previous == Some(peer)
     }
 
     /// Returns the peer that was late last, unless there is no delay or a ping to test it is in flight.
@@ -92,6 +94,9 @@ impl SharedDelay {
                 self.since = now;
             }
             self.allowance.raise(delay, memory, now);
+        }
+        if let Some((other, _)) = self.latest.filter(|&(other, _)| other != peer) {
+            self.previous = Some(other);
         }
         self.latest = Some((peer, now));
     }

@@ -155,6 +155,7 @@ impl Cx {
         }
         if !is_late && seen != Seen::Queue {
             self.delays.prompt_at = self.now;
+            self.on_answer_from(Site(from.region));
             // Only a peer that was late can show that the queue has drained. Others may never have
             // been behind it.
             if self.has_late_peers() && !self.delays.records.of_peer(from.addr, self.now).is_zero()
@@ -390,12 +391,7 @@ impl Cx {
     }
 
     pub(crate) fn has_late_peers(&self) -> bool {
-        self.late_peers() > 0
-    }
-
-    /// Returns the number of peers whose last ack was late.
-    pub(crate) fn late_peers(&self) -> usize {
-        self.delays.records.peer_count()
+        self.delays.records.peer_count() > 0
     }
 
     /// Returns the recent round trip of a peer that lags by itself.

@@ -9,6 +9,7 @@ use core::time::Duration;
 
 use super::{MAX_LAG_PROBES, Place};
 use crate::context::Cx;
+use crate::context::budget::Site;
 
 /// Probe intervals for which an outage outlasts its suspects. Probes are rare during one, so a shorter time would end it
 /// while the link is still full.
@@ -22,16 +23,31 @@ const REUNION_PROBES: u32 = 120;
 pub(crate) const MAX_SICK_MEMBERS: usize = 4;
 
 impl Cx {
-    /// Returns `true` if a member has warned of a full link, or more peers lag than chance explains. Those that say that they
-    /// are ailing have an explanation.
+    /// Returns `true` if a member has warned of a full link, or more peers lag than chance explains.
     pub(crate) fn has_sign_of_full_link(&self) -> bool {
         let records = &self.delays.records;
         let is_warned = |region| records.has_warning_of(region, self.now);
-        let late = records.late_peers(self.now);
+        records.regions().any(is_warned) || self.has_more_lagging_peers(MAX_SICK_MEMBERS)
+    }
+
+    /// Returns `true` if more than `limit` peers lag. Those that say that they are ailing have an explanation, and do not count.
+    pub(crate) fn has_more_lagging_peers(&self, limit: usize) -> bool {
+        let late = self.delays.records.late_peers(self.now);
         let mut lagging = late.filter(|&(peer, delay)| {
             !self.lag_at(delay).is_zero() && !self.delays.ailing.has_declared(peer)
         });
-        records.regions().any(is_warned) || lagging.nth(MAX_SICK_MEMBERS).is_some()
+        lagging.nth(limit).is_some()
+    }
+
+    /// Returns `true` if a packet to a member would probably wait in a queue.
+    ///
+    /// The members of another site share a link. In this node's own site, a few slow members can keep the budget empty,
+    /// which must not cut the others off from repair.
+    pub(crate) fn is_behind_queue(&self, member: Place) -> bool {
+        match Site(member.region) {
+            site if site == self.site => !self.delay(member).is_zero(),
+            site => self.is_congested(site),
+        }
     }
 
     /// Records that many members are in trouble at once.
@@ -42,6 +58,12 @@ impl Cx {
     /// Records that many failed members have returned at once. Their backlog may fill the link that had failed.
     pub(crate) fn on_reunion(&mut self) {
         self.extend_outage(REUNION_PROBES);
+    }
+
+    /// Returns `true` while a slow link may still be carrying the backlog of a partition.
+    pub(crate) fn is_healing(&self) -> bool {
+        let time = self.time_of_probes(REUNION_PROBES);
+        self.partition.has_reunited(time, self)
     }
 
     fn extend_outage(&mut self, probes: u32) {

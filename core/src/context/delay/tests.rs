@@ -60,6 +60,37 @@ fn peers_that_are_known_to_be_late_count_for_others_only_in_an_outage() {
 }
 
 #[test]
+fn the_delay_of_an_outage_ends_with_a_prompt_ack_of_either_peer_that_has_shown_it() {
+    let (first, second) = (place(0, 1), place(0, 2));
+    for peer in [first, second] {
+        let mut cx = after(&[(first, LATE), (second, LATE), (place(0, 3), PROMPT)]);
+        cx.on_outage();
+        cx.forget_delay(peer.addr);
+        assert_eq!(cx.lag(place(0, 9)), LATE * 4);
+        cx.on_round_trip(peer, PROMPT, Seen::Nothing);
+        assert_eq!(cx.lag(place(0, 9)), Duration::ZERO);
+    }
+}
+
+#[test]
+fn peers_that_have_only_met_a_short_queue_do_not_lag() {
+    let mut cx = after(&[(place(0, 1), LATE)]);
+    cx.on_round_trip(place(0, 2), LATE / 9, Seen::Queue);
+    assert!(cx.has_more_lagging_peers(0) && !cx.has_more_lagging_peers(1));
+}
+
+#[test]
+fn a_late_peer_shows_a_queue_to_its_whole_site_only_if_that_is_another() {
+    let mut cx = after(&[(place(0, 1), PROMPT), (place(1, 1), PROMPT)]);
+    cx.site = Site(0);
+    for region in [0, 1] {
+        cx.on_round_trip(place(region, 1), LATE, Seen::Nothing);
+        assert!(cx.is_behind_queue(place(region, 1)));
+        assert_eq!(cx.is_behind_queue(place(region, 2)), region == 1);
+    }
+}
+
+#[test]
 fn a_queue_within_the_probe_timeout_delays_links_and_no_ping() {
     let mut cx = after(&[]);
     cx.on_round_trip(place(0, 1), LATE / 3, Seen::Queue);

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::Suspicion;
 use crate::config::Config;
 use crate::context::Cx;
+use crate::context::budget::{PACKET_COST, PACKETS_TO_DIAL, Priority, Site};
 use crate::context::delay::Place;
 use crate::member::{Name, Slot};
 use crate::membership::Members;
@@ -104,8 +105,9 @@ impl Members {
         let place = Place::of_member(&record.profile);
         let lag = cx.lag(place);
         // One late peer may only have paused, which must not delay the detection of another member.
-        let has_returned_to_full_link = cx.partition.has_separated(slot) && cx.late_peers() > 1;
-        let wait = if cx.is_in_outage() && has_returned_to_full_link {
+        let has_returned_to_full_link =
+            || cx.partition.has_separated(slot) && cx.has_more_lagging_peers(1);
+        let wait = if cx.is_in_outage() && has_returned_to_full_link() {
             // Its refutation is behind the backlog of the partition, and so may be the warning of that.
             lag.max(cx.delay_of_warning()) * 4
         } else if cx.is_in_outage() && cx.has_just_returned(slot) {
@@ -134,11 +136,19 @@ impl Members {
 
     /// Returns `true` if the suspect should be dialled as well as pinged.
     ///
-    /// That is so before the last round, when only a refused connection can end the suspicion.
-    pub(crate) fn needs_refusal(&self, slot: Slot, cx: &Cx) -> bool {
+    /// That is so if only a refused connection can end the suspicion now: before the last round, or if the member would get
+    /// more time to refute. The link may then really be full, so this pays for the connection unless the failure is isolated.
+    pub(crate) fn try_to_dial(&self, slot: Slot, cx: &mut Cx) -> bool {
+        // Among many suspects no failure is isolated, and so many connections could fill a link.
+        let Some(record) = self.table.get(slot).filter(|_| self.is_among_few(slot, cx)) else {
+            return false;
+        };
         let is_early = |it: &Suspicion| cx.now < it.last_round(&cx.params);
-        // Among many suspects no failure is isolated, so a refusal would change nothing.
-        self.is_among_few(slot, cx) && self.suspicions.get(slot).is_some_and(is_early)
+        let site = Site::at(record.profile.position);
+        let cost = PACKETS_TO_DIAL * PACKET_COST;
+        self.suspicions.get(slot).is_some_and(is_early)
+            || !self.time_to_refute(slot, cx).is_zero()
+                && (self.is_isolated(slot, cx) || cx.try_spend(site, Priority::Evidence, cost))
     }
 
     /// Records that a member has refused a connection from this node.

@@ -1,7 +1,7 @@
 //! The end of a query, and its silent targets.
 
 use super::*;
-use crate::context::delay::Place;
+use crate::context::delay::{Place, Seen};
 use crate::context::timers::Timer;
 use crate::{NoAnswer, QueryParams};
 
@@ -96,22 +96,31 @@ fn a_response_implies_a_lost_ack() {
 }
 
 #[test]
-fn a_reminder_that_a_late_ack_holds_back_follows_once_the_budget_has_recovered() {
-    let mut cluster = Cluster::joined(3, Config::lan());
-    let params = QueryParams {
-        request_ack: true,
-        timeout: Some(20 * SECOND),
-        ..QueryParams::default()
-    };
-    cluster.down.insert(2);
-    let (now, node) = (cluster.now, &mut cluster.nodes[0]);
-    // The member stays alive here, as one would whose forwarder has failed.
-    node.cx.timers.stop(Timer::Probe);
-    node.query("load", b"", &params, now).expect("accepted");
-    node.cx.on_queue(Place::untagged(addr(1)), SECOND);
-    cluster.nodes[1].cx.timers.stop(Timer::Probe);
-    cluster.run(SECOND);
-    assert_eq!(cluster.nodes[0].counters().reminders, 0);
-    cluster.run(15 * SECOND);
-    assert_eq!(cluster.nodes[0].counters().reminders, 1);
+fn a_late_ack_holds_back_only_the_reminder_of_its_sender_until_that_is_prompt() {
+    for (late, reminders) in [(1, 1), (2, 0)] {
+        let mut cluster = Cluster::joined(3, Config::lan());
+        let params = QueryParams {
+            request_ack: true,
+            timeout: Some(20 * SECOND),
+            ..QueryParams::default()
+        };
+        cluster.down.insert(2);
+        // The member stays alive, as one would whose forwarder has failed.
+        cluster.nodes[1].cx.timers.stop(Timer::Probe);
+        let (now, node) = (cluster.now, &mut cluster.nodes[0]);
+        node.cx.timers.stop(Timer::Probe);
+        node.query("load", b"", &params, now).expect("accepted");
+        cluster.run(SECOND / 10);
+        let late = Place::untagged(addr(late));
+        cluster.nodes[0]
+            .cx
+            .on_round_trip(late, SECOND, Seen::Nothing);
+        cluster.run(SECOND);
+        assert_eq!(cluster.nodes[0].counters().reminders, reminders);
+        cluster.nodes[0]
+            .cx
+            .on_round_trip(late, SECOND / 100, Seen::Nothing);
+        cluster.run(SECOND);
+        assert_eq!(cluster.nodes[0].counters().reminders, 1);
+    }
 }

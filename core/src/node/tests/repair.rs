@@ -116,17 +116,38 @@ fn a_helper_compares_checksums_in_place_of_a_silent_member() {
 }
 
 #[test]
-fn repair_waits_while_a_queue_has_emptied_the_budget_and_resumes_by_itself() {
+fn a_slow_peer_that_has_emptied_the_budget_stops_no_repair_between_prompt_ones() {
     let (size, behind) = (6, 3);
     let mut cluster = Cluster::joined(size, Config::lan());
     cluster.leave_behind(behind);
-    for node in &mut cluster.nodes {
-        node.cx.on_queue(Place::untagged(addr(9)), SECOND);
+    for _ in 0..6 {
+        for node in &mut cluster.nodes {
+            node.cx.on_queue(Place::untagged(addr(9)), SECOND);
+        }
+        cluster.run(SECOND / 2);
     }
-    cluster.run(3 * SECOND);
-    assert!(!cluster.has_numbered(behind, 1));
-    cluster.run(4 * SECOND);
     assert!(cluster.has_numbered(behind, 1));
+}
+
+#[test]
+fn a_node_asks_for_an_overdue_repair_only_once_and_not_through_a_queue() {
+    for (round_trip, requests) in [(SECOND / 100, 1), (SECOND, 0)] {
+        let mut cluster = Cluster::joined(2, Config::lan());
+        cluster.run(3 * SECOND);
+        let node = &mut cluster.nodes[0];
+        for _ in 0..2 {
+            node.cx.on_queue(Place::untagged(addr(9)), SECOND);
+        }
+        let mut theirs = node.repair_handler().checksums();
+        theirs.topics[Topic::Events as usize] ^= 2;
+        let peer = node.members.table().find((&name(1)).into());
+        let before = node.counters().recovery_bytes;
+        for _ in 0..3 {
+            let mut repair = node.repair_handler();
+            repair.on_probe_ack(theirs, peer.expect("a member"), round_trip);
+        }
+        assert_eq!(node.counters().recovery_bytes - before, requests * 140);
+    }
 }
 
 #[test]

@@ -20,6 +20,8 @@ fn contacted_after(round_trip: Duration, topic: Topic) -> usize {
     let mut theirs = node.repair_handler().checksums();
     theirs.topics[topic as usize] = theirs.topics[topic as usize].wrapping_add(1);
     let is_contacted = |slot: &Slot| {
+        // A node asks for a repair once in this time.
+        node.cx.now = node.cx.now + 2 * SECOND;
         node.repair_handler()
             .on_probe_ack(theirs, *slot, round_trip);
         let peer = &node.members.get(*slot).expect("it has joined").profile;
@@ -33,6 +35,26 @@ fn far_members_that_answer_late_take_turns_for_any_repair() {
     for topic in [Topic::Members, Topic::Events] {
         assert!(contacted_after(SECOND, topic) < FAR.len() / 2, "{topic:?}");
     }
+}
+
+#[test]
+fn a_node_that_meets_only_far_members_asks_its_own_side_for_a_repair() {
+    let mut cluster = Cluster::joined(40, Config::lan());
+    cluster.run(2 * SECOND);
+    let node = &mut cluster.nodes[0];
+    node.cx.on_refutation();
+    for slot in FAR {
+        node.cx.on_return(slot, 40);
+    }
+    for slot in FAR {
+        node.repair_handler()
+            .offer(Topic::Events, |members| members.get(slot));
+    }
+    let is_asked = |slot: &Slot| {
+        let peer = &node.members.get(*slot).expect("it has joined").profile;
+        node.broadcast.is_sending(peer.id)
+    };
+    assert_eq!((0..FAR.start).filter(is_asked).count(), 1);
 }
 
 #[test]

@@ -251,6 +251,8 @@ fn with_deferred_verdict(members: &[usize]) -> Cluster {
     let mut cluster = cluster();
     stop_probes(&mut cluster);
     cluster.down.extend(members);
+    // A refused connection would end the wait.
+    cluster.filtered.extend(members.iter().map(|it| (0, *it)));
     receive(&mut cluster, 0, members, SUSPICION);
     cluster.run(2 * WARNING);
     let node = &mut cluster.nodes[0];

@@ -125,6 +125,28 @@ fn a_refusal_ends_the_longer_round_of_a_member_that_lags() {
 }
 
 #[test]
+fn the_last_round_dials_a_suspect_only_if_it_would_get_more_time() {
+    for lags in [true, false] {
+        let mut cluster = Cluster::joined(2, Config::lan());
+        let Node { members, cx, .. } = &mut cluster.nodes[0];
+        let incarnation = members.table().get(1).expect("a member").incarnation;
+        let by = members.accuser("accuser".into(), cx);
+        let _ = members.on_batched_suspect(1, incarnation, by, cx);
+        cx.now = cx.now + 4 * SECOND;
+        let verdict = Verdict {
+            slot: 1,
+            incarnation,
+            lead: Lead::UNSTATED,
+        };
+        members.verify([verdict].into(), by, cx);
+        if lags {
+            cx.on_declaration(addr(1), 4 * SECOND);
+        }
+        assert_eq!(members.try_to_dial(1, cx), lags);
+    }
+}
+
+#[test]
 fn each_timed_suspect_of_a_mass_failure_gets_one_ping_without_delay() {
     let mut node = with_dead_peers(200);
     run(&mut node, 10, false);

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::load::Load;
 use super::{Paths, Route, may_support_paths};
 use crate::context::Cx;
-use crate::context::budget::{PACKET_COST, Priority, Site};
+use crate::context::budget::{PACKET_COST, PACKETS_TO_DIAL, Priority, Site};
 use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
@@ -33,9 +33,6 @@ const FULL_SEARCHES: usize = 2;
 const SHORT_ROUNDS: u32 = 2;
 
 const MAX_SEARCHES: usize = 128;
-
-/// What a challenge over a new stream costs.
-const PACKETS_TO_DIAL: usize = 4;
 
 /// The datagrams that a search keeps, to send them again on the path that it finds.
 const MAX_HELD: usize = 4;
@@ -60,6 +57,13 @@ impl Search {
     /// Returns `true` in and after the last round, in which a path may have several relays.
     const fn is_ending(&self) -> bool {
         self.round + 1 >= ROUNDS
+    }
+
+    /// Returns `true` in the first rounds towards a site that is silent as a whole. They try only what can help then, which is
+    /// a relay in a third site and a stream. A much smaller site has to find that path itself, because these rounds would leave
+    /// its budget in debt for many seconds.
+    fn tests_site(&self, cx: &Cx) -> bool {
+        self.round < SHORT_ROUNDS && cx.is_silent(self.site) && !cx.is_much_smaller(self.site)
     }
 
     /// Returns when it ends, or when its next round is due and the budget can afford that.
@@ -230,6 +234,9 @@ impl Paths {
 
     /// Returns the priority of a search's next round in the budget.
     fn priority(&self, search: &Search, cx: &Cx) -> Priority {
+        if search.tests_site(cx) {
+            return Priority::Retry;
+        }
         // Unless a detour shows that paths do fail, a silent peer is more likely dead or behind a
         // queue. A search that has begun goes on, because only its last round tries a stream.
         let has_reason = self.has_detours() || search.round > 0;
@@ -260,10 +267,15 @@ impl Paths {
         // If each round has to wait for the budget, the last one is ten seconds away. A stream
         // costs less than one round of relays, so it is then tried at once.
         let is_starved = self.has_detours() && !cx.can_afford(search.site, Priority::Search);
-        let tries_stream = search.round == stream_round || is_starved && search.round == 0;
+        let tries_stream = search.round == stream_round
+            || is_starved && search.round == 0
+            || search.tests_site(cx) && search.round > 0;
         if cx.params.stream_ping && (is_on_stream || tries_stream) {
             search.pay(PACKETS_TO_DIAL, cx);
             self.challenge(search.peer, Route::Stream, members, cx);
+        }
+        if search.tests_site(cx) {
+            self.try_third_site(search, members, cx);
         }
         // A brief cut between two sites makes a peer of every node time out at once. Their relayed challenges would fill the
         // link when it returns, so the direct one is awaited first.
@@ -332,6 +344,7 @@ impl Paths {
         // A direct response may have waited in a queue, and shows that the search was not needed.
         if route != Route::Direct {
             cx.refund(search.site, search.paid);
+            cx.on_answer_from(search.site);
         }
         match route {
             Route::Direct => return before != route,

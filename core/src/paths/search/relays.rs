@@ -7,11 +7,11 @@ use core::net::SocketAddr;
 
 use super::{ROUNDS, Search, suspects_all_peers};
 use crate::context::Cx;
-use crate::context::budget::Priority;
+use crate::context::budget::{Priority, Site};
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::order::Order;
-use crate::membership::table::record::State;
+use crate::membership::table::record::{Record, State};
 use crate::paths::{Paths, Route, may_support_paths};
 
 /// The relays that one search tries, including those from hints.
@@ -92,16 +92,31 @@ impl Paths {
         // Towards a small site, a whole round would cost more than the budget holds, and leave no poll for accepted work.
         let is_affordable = self.has_detours() || cx.can_afford(search.site, Priority::Search);
         if is_untried && is_third && can_relay && is_affordable {
-            search.tried.push(relay);
-            search.pay(2, cx);
-            self.send(
-                search.peer,
-                Route::Relay(relay),
-                search.challenge(cx),
-                members,
-                cx,
-            );
+            self.challenge_through(relay, search, members, cx);
         }
+    }
+
+    /// Challenges the peer through a member of neither its site nor this node's, if there is one.
+    pub(super) fn try_third_site(&self, search: &mut Search, members: &Members, cx: &mut Cx) {
+        let is_outside = |record: &Record| {
+            record.state() == State::Alive
+                && may_support_paths(&record.profile, cx)
+                && ![cx.site, search.site].contains(&Site::at(record.profile.position))
+        };
+        let mut order = search.order;
+        let relay = order.find(|slot| {
+            !search.tried.contains(slot) && members.get(*slot).is_some_and(is_outside)
+        });
+        if let Some(relay) = relay.filter(|_| cx.params.indirect_checks > 0) {
+            self.challenge_through(relay, search, members, cx);
+        }
+    }
+
+    fn challenge_through(&self, relay: Slot, search: &mut Search, members: &Members, cx: &mut Cx) {
+        search.tried.push(relay);
+        search.pay(2, cx);
+        let challenge = search.challenge(cx);
+        self.send(search.peer, Route::Relay(relay), challenge, members, cx);
     }
 
     /// Tries a relay that a peer suggests for the member whose name hash ends in `target`.

@@ -3,12 +3,19 @@
 //! A cut and a full queue look alike until an ack arrives. Whatever a node sends until then is a guess, and all other
 //! nodes make the same guess. So each guess is paid for here, and refunded only if its answer shows that the path had
 //! room for it. This follows gRPC's retry throttling (gRFC A6), but counts bytes.
+//!
+//! - `silence`: another site that has stopped answering
+
+mod silence;
+#[cfg(test)]
+mod tests;
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::silence::Silence;
 use super::Cx;
 use super::bucket::TokenBucket;
 use super::timers::Timer;
@@ -24,6 +31,9 @@ const FLOOR: u32 = 300;
 
 /// What a small datagram costs, with its headers.
 pub(crate) const PACKET_COST: usize = 70;
+
+/// What a new stream costs, in such datagrams.
+pub(crate) const PACKETS_TO_DIAL: usize = 4;
 
 /// The polls that the prompt ack of a probe or a guess pays for. That suffices on a path that loses half of its round trips.
 pub(crate) const POLLS_PER_ANSWER: usize = 2;
@@ -88,13 +98,21 @@ impl Site {
 struct Budget {
     site: Site,
     bucket: TokenBucket,
-    /// What a late ack has taken from the bucket. It is returned if the queue turns out to have
+    /// What a late ack or the site's silence has taken from the bucket. It is returned if the queue turns out to have
     /// drained.
     withheld: Duration,
+    silence: Silence,
     /// When the next ping of a late peer is free.
     next_test: Instant,
     /// How many times each byte counts; `None` until the sizes of the sites have been compared.
     weight: Option<usize>,
+}
+
+impl Budget {
+    /// Takes tokens until the bucket lacks at least `amount`.
+    fn withhold(&mut self, amount: Duration, now: Instant) {
+        self.withheld = self.withheld.max(self.bucket.empty(amount, now));
+    }
 }
 
 /// The budgets that have been drawn on. All others are full, so a calm node stores none.
@@ -119,6 +137,7 @@ impl Budgets {
                 site,
                 bucket: TokenBucket::default(),
                 withheld: Duration::ZERO,
+                silence: Silence::None,
                 next_test: Instant::ZERO,
                 weight: None,
             });
@@ -154,7 +173,7 @@ impl Cx {
         cost <= spare && self.budgets.get(site).is_none_or(is_left)
     }
 
-    /// Returns `true` from when a late ack has emptied a budget until that has recovered.
+    /// Returns `true` from when a late ack or silence has emptied a budget until that has recovered.
     #[inline]
     pub(crate) fn is_congested(&self, site: Site) -> bool {
         let is_withheld = |budget: &Budget| !budget.withheld.is_zero();
@@ -182,13 +201,18 @@ impl Cx {
         self.budgets.get_or_insert(site).weight = Some(weight);
     }
 
+    /// Returns `true` if the size of a site makes guesses towards it over twice as dear as the least.
+    pub(crate) fn is_much_smaller(&self, site: Site) -> bool {
+        self.budgets.get(site).and_then(|it| it.weight) > Some(2 * MIN_WEIGHT)
+    }
+
     fn price(&self, site: Site, bytes: usize) -> Duration {
         let weight = self.budgets.get(site).and_then(|budget| budget.weight);
         let least = if site == self.site { 1 } else { MIN_WEIGHT };
         self.time_to_gain(bytes * weight.unwrap_or(1).max(least))
     }
 
-    /// Pays for a guess that the budget [can afford](Self::can_afford).
+    /// Pays for a guess. If the budget [cannot afford](Self::can_afford) it, the following ones wait longer.
     pub(crate) fn spend(&mut self, site: Site, bytes: usize) {
         self.counters.recovery_bytes += bytes as u64;
         let (cost, is_congested) = (self.price(site, bytes), self.is_congested(site));
@@ -234,8 +258,7 @@ impl Cx {
             true => CAPACITY + FLOOR as usize,
             false => CAPACITY - Priority::Evidence.reserve(),
         });
-        let budget = self.budgets.get_or_insert(site);
-        budget.withheld = budget.withheld.max(budget.bucket.empty(whole, self.now));
+        self.budgets.get_or_insert(site).withhold(whole, self.now);
     }
 
     /// Returns `true` if a peer that has just become late may be pinged again.
@@ -286,103 +309,5 @@ impl Cx {
     fn time_to_gain(&self, bytes: usize) -> Duration {
         let period = self.params.probe_interval.min(Duration::from_secs(1));
         (period / FLOOR).saturating_mul(bytes as u32)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Config;
-
-    const SITE: Site = Site(1);
-
-    /// Spends what a priority can afford now, and returns how many packets that is.
-    fn spend_all(priority: Priority, cx: &mut Cx) -> usize {
-        let spend = || cx.try_spend(SITE, priority, PACKET_COST).then_some(());
-        core::iter::from_fn(spend).count()
-    }
-
-    fn context() -> Cx {
-        let mut cx = Cx::alone(Config::lan());
-        cx.now = Instant::from_millis(60_000);
-        cx.site = SITE;
-        cx
-    }
-
-    #[test]
-    fn each_priority_leaves_something_to_the_next_and_to_other_sites() {
-        let mut cx = context();
-        let order = [
-            Priority::Failing,
-            Priority::Speculative,
-            Priority::Search,
-            Priority::Evidence,
-            Priority::Retry,
-        ];
-        assert_eq!(order.map(|it| spend_all(it, &mut cx)), [26, 3, 9, 11, 9]);
-        assert!(cx.can_afford(Site(2), Priority::Failing));
-    }
-
-    #[test]
-    fn guesses_towards_another_site_cost_double_and_acks_still_pay_for_them() {
-        let mut cx = context();
-        cx.site = Site(2);
-        assert_eq!(spend_all(Priority::Retry, &mut cx), 29);
-        (0..3).for_each(|_| cx.earn(SITE, POLLS_PER_ANSWER));
-        assert_eq!(spend_all(Priority::Retry, &mut cx), 6);
-    }
-
-    #[test]
-    fn an_empty_budget_gains_its_floor_and_what_acks_earn() {
-        let mut cx = context();
-        spend_all(Priority::Retry, &mut cx);
-        cx.now = cx.now + Duration::from_secs(7);
-        assert_eq!(spend_all(Priority::Retry, &mut cx), 30);
-        (0..3).for_each(|_| cx.earn(SITE, POLLS_PER_ANSWER));
-        assert_eq!(spend_all(Priority::Retry, &mut cx), 6);
-    }
-
-    #[test]
-    fn a_refund_wakes_what_waits_for_the_budget() {
-        let mut cx = context();
-        cx.refund(SITE, PACKET_COST);
-        assert!(!cx.timers.is_set(Timer::Replan));
-        spend_all(Priority::Retry, &mut cx);
-        cx.refund(SITE, PACKET_COST);
-        assert_eq!(cx.timers.at(Timer::Replan), cx.now);
-    }
-
-    #[test]
-    fn refunds_never_fill_a_budget_beyond_its_capacity() {
-        let mut cx = context();
-        cx.refund(SITE, 10 * CAPACITY);
-        assert_eq!(
-            spend_all(Priority::Retry, &mut cx),
-            CAPACITY.div_ceil(PACKET_COST)
-        );
-    }
-
-    #[test]
-    fn a_queue_stops_guesses_and_earnings_until_it_has_drained() {
-        let mut cx = context();
-        cx.on_queue_ahead(SITE);
-        assert!(
-            cx.can_afford(SITE, Priority::Retry),
-            "one peer may only have paused"
-        );
-        cx.on_queue_ahead(SITE);
-        (0..100).for_each(|_| cx.earn(SITE, POLLS_PER_ANSWER));
-        assert!(cx.is_congested(SITE) && !cx.can_afford(SITE, Priority::Retry));
-        cx.on_queue_drained(SITE);
-        assert!(!cx.is_congested(SITE) && cx.can_afford(SITE, Priority::Failing));
-    }
-
-    #[test]
-    fn a_budget_that_has_recovered_by_its_floor_is_not_congested_when_it_is_spent() {
-        let mut cx = context();
-        cx.on_queue_ahead(SITE);
-        cx.now = cx.now + Duration::from_secs(8);
-        spend_all(Priority::Retry, &mut cx);
-        assert!(!cx.is_congested(SITE));
     }
 }

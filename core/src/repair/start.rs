@@ -1,0 +1,117 @@
+//! Who begins a repair when checksums differ, and what that costs.
+//!
+//! Checksums also differ while a broadcast is only in flight, so a repair is a guess. Peers *offer* one if their budgets can
+//! spare it. A few sick members can take all of that, though, and repair is the last resort of all other mechanisms. A node that
+//! has had no offer for a while therefore *asks* for one.
+
+use core::time::Duration;
+
+use super::steps::Delivery;
+use super::{RepairHandler, sites};
+use crate::context::budget::{PACKET_COST, Priority, Site};
+use crate::context::delay::Place;
+use crate::context::peer::Peer;
+use crate::member::Slot;
+use crate::membership::Members;
+use crate::membership::table::record::Record;
+use crate::time::Instant;
+use crate::wire::message::{Checksums, RepairStep, Topic};
+
+/// Probe intervals without a repair, or without a request for old gaps, after which the next one is overdue.
+const OVERDUE_PROBES: u32 = 2;
+
+/// What the message that begins a repair takes from the budget.
+const COST_OF_REPAIR: usize = 2 * PACKET_COST;
+
+impl RepairHandler<'_> {
+    /// Handles the checksums on the direct ack of a probe.
+    #[inline]
+    pub(crate) fn on_probe_ack(&mut self, theirs: Checksums, slot: Slot, round_trip: Duration) {
+        let Some(topics) = self.compare(theirs, &move |members| members.get(slot)) else {
+            return;
+        };
+        for topic in topics {
+            self.offer(topic, |members| members.get(slot));
+            // On a full link, checksums differ because broadcasts are queued, and repairs would add to that.
+            if round_trip <= self.cx.params.probe_timeout && self.needs_repair(topic) {
+                // Neighbours do not pass member updates on, so turns alone would leave most of a site waiting for those.
+                let has_turn = |it: &&Record| topic == Topic::Members || self.has_turn(it);
+                let peer = self.repair_peer(self.members.get(slot).filter(has_turn));
+                self.ask(topic, peer);
+            }
+        }
+    }
+
+    /// Offers a peer the repair of a topic that differs, by sending it a summary.
+    ///
+    /// If it is not the turn of a far member, this node may ask its own site instead. Most of its probes can be with such members.
+    pub(crate) fn offer(&mut self, topic: Topic, peer: impl Fn(&Members) -> Option<&Record>) {
+        let Some(member) = peer(self.members) else {
+            return;
+        };
+        if self.has_turn(member) {
+            if let Some(peer) = self.repair_peer(Some(member))
+                && self.pay(&peer, Priority::Speculative)
+            {
+                self.send_summary(&peer, topic, Delivery::Once);
+            }
+        } else if topic != Topic::Members && self.needs_repair(topic) {
+            let peer = self.random_near_peer();
+            self.ask(topic, peer);
+        }
+    }
+
+    /// Asks a peer for a summary. Within a site that does not wait for the budget, because it costs less than the floor.
+    fn ask(&mut self, topic: Topic, peer: Option<Peer>) {
+        let Some(peer) = peer.filter(|it| !self.cx.is_behind_queue(Place::of_link(it))) else {
+            return;
+        };
+        if Site::at(peer.position) == self.cx.site {
+            self.cx.spend(self.cx.site, COST_OF_REPAIR);
+        } else if !self.pay(&peer, Priority::Evidence) {
+            return;
+        }
+        self.repair.on_attempt(topic, self.cx);
+        self.send_repair(&peer, topic, RepairStep::Continue, &[], Delivery::Once);
+    }
+
+    /// Returns `true` if the neighbours are to be offered what a repair has just brought. Unless that is a backlog, it is a guess.
+    ///
+    /// A broadcast misses whole ranges of the ring, so they probably lack it too. Their own probes would find it only
+    /// for one member after another.
+    pub(super) fn may_pass_on(&mut self, topic: Topic) -> bool {
+        let cost = 2 * COST_OF_REPAIR;
+        self.repair.is_receiving_backlog(topic, self.cx)
+            || topic != Topic::Members
+                && self.cx.try_spend(self.cx.site, Priority::Speculative, cost)
+    }
+
+    /// Returns `true` if no offer has led to a repair of a topic lately.
+    fn needs_repair(&self, topic: Topic) -> bool {
+        let idle_since = self.repair.idle_since(topic, self.cx);
+        idle_since.is_some_and(|at| self.is_overdue(at))
+    }
+
+    /// Returns `true` if the successor of a message that was paid for at `last` has waited long enough for the budget.
+    pub(super) fn is_overdue(&self, last: Instant) -> bool {
+        self.cx.now.since(last) >= self.cx.params.probe_interval * OVERDUE_PROBES
+    }
+
+    /// Pays for a message that begins a repair, and returns `false` if the budget cannot afford that.
+    pub(super) fn pay(&mut self, peer: &Peer, priority: Priority) -> bool {
+        // The message would wait for the poll of a failing link, which comes last in the budget. Paying for further
+        // messages would keep that poll unaffordable for ever.
+        if self.broadcast.is_failing(peer.id) && self.broadcast.is_sending(peer.id) {
+            return false;
+        }
+        self.cx
+            .try_spend(Site::at(peer.position), priority, COST_OF_REPAIR)
+    }
+
+    #[cold]
+    fn has_turn(&self, member: &Record) -> bool {
+        let slot = self.members.table().find((&member.profile.name).into());
+        let far = slot.filter(|&slot| sites::is_far(slot, self.members, self.cx));
+        far.is_none_or(|far| sites::has_turn(far, self.members, self.cx))
+    }
+}
