@@ -143,7 +143,8 @@ impl Gossip {
                     accused: accused.then_some(slot),
                     counts,
                 };
-                if self.may_send_to(Place::of_member(&record.profile), cx) {
+                let is_due = counts || self.has_turn_among_suspects(members);
+                if is_due && self.may_send_to(Place::of_member(&record.profile), cx) {
                     cx.push(gossip);
                 }
                 wanted -= 1;
@@ -159,6 +160,14 @@ impl Gossip {
         }
         // Without a target the timer stays off. A new member queues an update, which rearms it.
         true
+    }
+
+    /// Returns `true` for one packet in as many as there are suspects, so that all of them together get the gossip of one.
+    ///
+    /// Many suspects are probably behind one link, and each of these packets would bring a refutation back across it.
+    fn has_turn_among_suspects(&mut self, members: &Members) -> bool {
+        let suspects = members.table().count(State::Suspect) as u64;
+        suspects <= 1 || self.rng.below(suspects) == 0
     }
 
     /// Returns `true` unless a packet is skipped, to spare the full link to a peer's site. The longer its lag, the

@@ -278,8 +278,11 @@ impl Paths {
             self.try_third_site(search, members, cx);
         }
         // A brief cut between two sites makes a peer of every node time out at once. Their relayed challenges would fill the
-        // link when it returns, so the direct one is awaited first.
-        let awaits_direct = search.round == 0 && search.site != cx.site && !self.has_detours();
+        // link when it returns, so the direct one is awaited first. The same holds if the search has waited so long for the
+        // budget that its fault may be over.
+        let is_stale = cx.now.since(search.due) > cx.params.probe_interval;
+        let may_be_brief = search.site != cx.site || is_stale;
+        let awaits_direct = search.round == 0 && may_be_brief && !self.has_detours();
         // Relays are most of the cost, so without a detour they get only what the budget can spare. The first round has waited
         // for that.
         let has_budget = search.round == 0 || cx.can_afford(search.site, Priority::Speculative);
