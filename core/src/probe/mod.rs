@@ -5,6 +5,7 @@
 //! helpers ping it too, and a stream is tried. Without any ack by the end of the interval,
 //! [`membership`](crate::membership) suspects it.
 //!
+//! - `acks`: matching an ack to its probe
 //! - `awareness`: local health
 //! - `contested`: members that may have moved, and are probed out of turn
 //! - `overdue`: the wait before a large cluster is notified of a suspicion
@@ -15,6 +16,7 @@
 //! - `refute`: direct replies to peers that accuse this node
 //! - `lossy`: identifying members that lose packets
 
+mod acks;
 mod awareness;
 mod census;
 mod contested;
@@ -36,6 +38,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::acks::Acked;
 use self::awareness::Awareness;
 use self::census::Census;
 use self::contested::Contested;
@@ -46,7 +49,6 @@ use crate::action::StreamId;
 use crate::config::Params;
 use crate::context::Cx;
 use crate::context::budget::Site;
-use crate::context::delay::Place;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
 use crate::event::Event;
@@ -55,7 +57,6 @@ use crate::membership::Members;
 use crate::membership::accusations::Silent;
 use crate::membership::order::Order;
 use crate::membership::table::record::State;
-use crate::paths::Arrival;
 use crate::rng::{Purpose, Rng};
 use crate::time::Instant;
 
@@ -113,31 +114,6 @@ struct Probe {
     witnesses: u8,
     /// The helpers whose connections the member has refused.
     refused: Vec<SocketAddr>,
-}
-
-/// The probe that an ack belongs to.
-#[derive(Debug)]
-pub(crate) enum Acked {
-    /// The member that is being probed answered directly.
-    Direct { slot: Slot, sent: Instant },
-    /// It answered late, or through a helper. The stream ping can be closed.
-    Indirect {
-        slot: Slot,
-        stream: Option<StreamId>,
-    },
-    /// It answered on a detour. The stream ping can be closed.
-    Detoured {
-        slot: Slot,
-        stream: Option<StreamId>,
-    },
-    /// A ping of the census.
-    Census { slot: Slot },
-    /// An indirect probe for a peer.
-    Helped,
-    /// A probe that has already failed.
-    Late,
-    /// No probe in flight.
-    Unknown,
 }
 
 impl Detector {
@@ -294,18 +270,20 @@ impl Detector {
         {
             self.adjust_health(blame, cx);
         }
-        // No helper has answered either, so this node may be cut off. That excludes a lagging
-        // member: a census would count those behind a full link as silent, and add to their load.
-        if probe.nacks == 0 && members.lag(probe.slot, cx).is_zero() {
-            self.begin_census(site, members, cx);
-        }
         let refused = probe.refused.len() >= MIN_REFUSALS;
         cx.counters.refused_probes += u64::from(refused);
         // A refused connection or a claim from another address shows that this is no pause. The cluster
         // also has to see all members behind a firewall, or one of them would look like an isolated crash.
         let may_be_paused = !probe.stream_refused && !record.is_claimed();
         let is_in_doubt = overdue::may_be_network(&probe, site, may_wait, cx);
-        if (may_wait || is_in_doubt) && may_be_paused && record.state() == State::Alive {
+        let is_overdue =
+            (may_wait || is_in_doubt) && may_be_paused && record.state() == State::Alive;
+        // No helper has answered either, so this node may be cut off. Towards another site the census waits as long as the
+        // suspicion does, because its pings and their acks would fill the link after a brief fault.
+        if probe.nacks == 0 && (site == cx.site || !is_overdue) {
+            self.begin_census(probe.slot, members, cx);
+        }
+        if is_overdue {
             self.await_late_ack(probe.slot, record.incarnation, probe.seq, is_in_doubt, cx);
             return None;
         }
@@ -334,70 +312,5 @@ impl Detector {
 
     pub(crate) fn target(&self) -> Option<Slot> {
         self.probe.as_ref().map(|probe| probe.slot)
-    }
-
-    #[inline]
-    pub(crate) fn on_ack(
-        &mut self,
-        seq: u32,
-        arrival: Arrival,
-        members: &Members,
-        cx: &mut Cx,
-    ) -> Acked {
-        if self
-            .probe
-            .as_ref()
-            .is_none_or(|probe| probe.seq != seq && probe.second_seq != Some(seq))
-        {
-            return if self.forward_ack(seq, cx) {
-                Acked::Helped
-            } else if self.on_late_ack(seq, cx) {
-                Acked::Late
-            } else if let Some(slot) = self.on_census_ack(seq) {
-                Acked::Census { slot }
-            } else {
-                Acked::Unknown
-            };
-        }
-        let Some(probe) = self.take_probe(cx) else {
-            return Acked::Unknown;
-        };
-        self.on_reached(probe.slot);
-        if probe.is_lagging
-            && let Some(record) = members.get(probe.slot)
-        {
-            // The probe's interval was extended for a lagging member, which is over with its ack.
-            // During an outage, a late ack delays the next probe instead. Probes are then much of
-            // the load, and nothing says which of them cross the full link.
-            let is_late = cx.now.since(probe.sent) > cx.params.probe_timeout;
-            let pause = match is_late && cx.is_in_outage() && !cx.tests_members() {
-                true => cx.site_lag(Place::of_member(&record.profile)) * 2,
-                false => Duration::ZERO,
-            };
-            let next = probe.sent + self.scaled(cx.params.probe_interval, cx) + pause;
-            cx.timers.set_earlier(Timer::Probe, next.max(cx.now));
-        }
-        if arrival.is_streamed
-            && let Some(record) = members.get(probe.slot)
-        {
-            let member = record.to_member(cx.params.wires);
-            cx.counters.probes_saved_by_stream += 1;
-            cx.event(Event::DatagramsLost { member });
-        } else if arrival.is_relayed() || probe.indirect {
-            cx.counters.probes_saved_by_helpers += 1;
-        }
-        if !arrival.is_direct() {
-            cx.counters.probes_answered_on_detours += u64::from(!probe.indirect);
-            let Probe { slot, stream, .. } = probe;
-            return Acked::Detoured { slot, stream };
-        }
-        if probe.indirect {
-            return Acked::Indirect {
-                slot: probe.slot,
-                stream: probe.stream,
-            };
-        }
-        let Probe { slot, sent, .. } = probe;
-        Acked::Direct { slot, sent }
     }
 }

@@ -6,28 +6,25 @@ use alloc::vec::Vec;
 use super::Detector;
 use super::census::{BRIEF_OUTAGE_PROBES, Census};
 use crate::context::Cx;
-use crate::context::budget::Site;
 use crate::context::timers::Timer;
 use crate::member::{Slot, Status};
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
 use crate::reachability::Side;
 
-/// Probe intervals for which a census waits if the link to another site may have failed.
-const BRIEF_CUT_PROBES: u32 = 2;
-
 impl Detector {
-    /// Begins a census after the probe of a member in `site`, in which no helper has answered either.
-    pub(super) fn begin_census(&mut self, site: Site, members: &Members, cx: &mut Cx) {
+    /// Begins a census, because the `silent` member and its helpers suggest that this node is cut off.
+    pub(super) fn begin_census(&mut self, silent: Slot, members: &Members, cx: &mut Cx) {
+        // A census would count the members behind a full link as silent, and add to their load.
+        if !members.lag(silent, cx).is_zero() {
+            return;
+        }
         // A census ends in suspicions of all silent members, which is safe only if suspicions are verified.
         let is_enabled = cx.batches && cx.params.lifeguard.suspicion;
         if is_enabled && self.census.is_none() && self.next_census <= cx.now {
             self.next_census = cx.now + cx.params.probe_interval * BRIEF_OUTAGE_PROBES;
             self.census = Some(Box::new(Census::begin(self.rng.next_u64(), members, cx)));
-            // After a brief cut between two sites, the pings and their acks would fill the link. Any answer ends the wait.
-            let wait =
-                cx.params.probe_interval * if site == cx.site { 0 } else { BRIEF_CUT_PROBES };
-            cx.timers.set(Timer::Census, cx.now + wait);
+            cx.timers.set(Timer::Census, cx.now);
         }
     }
 

@@ -99,6 +99,9 @@ impl Detector {
             if overdue.pings >= PINGS {
                 // The tree may pass over a silent suspect. This ping waits in its socket if it has only paused.
                 members.tell_suspect(overdue.slot, cx);
+                if overdue.is_in_doubt && Site::at(record.profile.position) != cx.site {
+                    self.begin_census(overdue.slot, members, cx);
+                }
                 // The wait counts towards the timeout, unless this node is in poor health and may
                 // be the one that is cut off. With many suspects all nodes are, so health says nothing.
                 let has_many_suspects = !are_few(members.table().count(State::Suspect));

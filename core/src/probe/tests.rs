@@ -6,8 +6,10 @@ use crate::Config;
 use crate::Lifeguard;
 use crate::Name;
 use crate::Versions;
+use crate::context::delay::Place;
 use crate::membership::table::Table;
 use crate::membership::table::record::Record;
+use crate::paths::Arrival;
 
 /// Returns a table with this node and one peer.
 fn two() -> Members {
@@ -145,10 +147,15 @@ fn a_census_waits_if_the_link_to_another_site_may_have_failed() {
         let mut cx = Cx::alone(Config::lan());
         cx.batches = true;
         cx.site = own_site.unwrap_or(cx.site);
-        is_suspected_with(0, &mut Detector::new(&cx.params, [1; 32]), &mut cx);
-        cx.timers.at(Timer::Census).since(cx.now).as_secs()
+        let (mut detector, failed_at) = (Detector::new(&cx.params, [1; 32]), cx.now);
+        is_suspected_with(0, &mut detector, &mut cx);
+        while !cx.timers.is_set(Timer::Census) && cx.timers.is_set(Timer::Overdue) {
+            cx.now = cx.timers.at(Timer::Overdue);
+            detector.expire_overdue(&table_of(6), &mut cx);
+        }
+        cx.timers.at(Timer::Census).since(failed_at).as_secs()
     };
-    assert_eq!([None, Some(Site::at(u64::MAX))].map(wait_from), [0, 2]);
+    assert_eq!([None, Some(Site::at(u64::MAX))].map(wait_from), [0, 3]);
 }
 
 #[test]

@@ -183,6 +183,38 @@ fn a_brief_cut_between_the_sites_of_a_small_cluster_causes_no_storm_of_suspicion
     }
 }
 
+/// Runs ten seeds in which another program's burst fills a queue of three seconds between two sites.
+fn recovers_from_full_queue(sites: [usize; 2], has_tags: bool, bandwidth: usize, work: &str) {
+    let (side, queue) = (format!("side = '0..{}'", sites[0]), 3 * bandwidth);
+    let text = format!(
+        "lasts = '50s'
+        cluster = {{ nodes = {}, joined = true, region_tags = {has_tags} }}
+        network.regions = {{ nodes = {sites:?}, distances = [['1ms', '58ms'], ['58ms', '1ms']] }}
+        work = [{{ every = '200ms', from = '10s', until = '49s', {work}.payload = 100 }}]
+        fault = [
+            {{ for = '50s', link = {{ {side}, bytes_per_second = {bandwidth}, queue = {queue} }} }},
+            {{ at = '25s', for = '1200ms', link = {{ {side}, cross_traffic = {queue} }} }},
+        ]
+        expect.back_to_normal_within = '10s'",
+        sites[0] + sites[1]
+    );
+    let trial = Trial::parse(&text).unwrap();
+    for seed in 0..10 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+    }
+}
+
+#[test]
+fn the_gossip_about_many_suspects_does_not_keep_an_untagged_link_full() {
+    recovers_from_full_queue([11, 14], false, 25_000, "message");
+}
+
+#[test]
+fn a_small_site_takes_no_census_through_a_queue() {
+    recovers_from_full_queue([5, 95], true, 10_000, "event");
+}
+
 #[test]
 fn the_first_events_across_a_partial_partition_between_tagged_sites_take_five_seconds() {
     for partition in ["other = '30..60'", "traffic = 'datagrams'"] {
