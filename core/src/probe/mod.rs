@@ -275,9 +275,9 @@ impl Detector {
         // A refused connection or a claim from another address shows that this is no pause. The cluster
         // also has to see all members behind a firewall, or one of them would look like an isolated crash.
         let may_be_paused = !probe.stream_refused && !record.is_claimed();
+        let may_answer_soon = may_be_paused && record.state() == State::Alive;
         let is_in_doubt = overdue::may_be_network(&probe, site, may_wait, cx);
-        let is_overdue =
-            (may_wait || is_in_doubt) && may_be_paused && record.state() == State::Alive;
+        let is_overdue = may_answer_soon && (may_wait || is_in_doubt);
         // No helper has answered either, so this node may be cut off. Towards another site the census waits as long as the
         // suspicion does, because its pings and their acks would fill the link after a brief fault.
         if probe.nacks == 0 && (site == cx.site || !is_overdue) {
@@ -286,6 +286,10 @@ impl Detector {
         if is_overdue {
             self.await_late_ack(probe.slot, record.incarnation, probe.seq, is_in_doubt, cx);
             return None;
+        }
+        // Gossip can miss a suspect. This ping waits in its socket if it has only paused.
+        if may_answer_soon && cx.tree && cx.params.lifeguard.buddy {
+            members.tell_suspect(probe.slot, cx);
         }
         Some(Silent {
             slot: probe.slot,
