@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Suspicion;
+use super::{Suspicion, round_time};
 use crate::config::Config;
 use crate::context::Cx;
 use crate::context::budget::{PACKET_COST, PACKETS_TO_DIAL, Priority, Site};
@@ -62,6 +62,19 @@ impl Tolerance {
             Lead(millis) => self.longest_lead.min(Duration::from_millis(millis.into())),
         };
         self.shortest.saturating_sub(lead)
+    }
+
+    /// Returns the part of a stated `lead` that counts, if its verdict has arrived at this `age` of the suspicion.
+    ///
+    /// A prober whose clock is fast overstates the lead, and sends its verdict early by the same factor.
+    pub(super) fn credible_part(self, lead: Lead, age: Duration, config: &Config) -> Lead {
+        // The lead includes the failed probe, which does not shorten the prober's own timer.
+        let end = self.regular_age(lead) + config.probe_interval;
+        let due = end.saturating_sub(round_time(config));
+        match lead == Lead::UNSTATED || due <= age {
+            true => lead,
+            false => Lead((u128::from(lead.0) * age.as_nanos() / due.as_nanos()) as u16),
+        }
     }
 }
 

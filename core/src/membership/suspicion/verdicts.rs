@@ -87,7 +87,9 @@ impl Members {
         if self.suspicions.get(slot).is_none() {
             self.time_suspicion(slot, by, Duration::ZERO, cx);
         }
-        let age = self.tolerance(cx).regular_age(verdict.lead);
+        let tolerance = self.tolerance(cx);
+        let lead = tolerance.credible_part(verdict.lead, self.table.age(slot, cx.now), &cx.params);
+        let age = tolerance.regular_age(lead);
         let earliest = cx.now + self.table.time_to_age(slot, age, cx.now);
         self.suspicions
             .update(slot, |it| it.on_verdict(by, earliest, &cx.params, cx.now));

@@ -145,6 +145,22 @@ fn each_verdict_counts_only_the_silence_that_its_prober_has_seen() {
 }
 
 #[test]
+fn a_verdict_that_comes_in_half_the_time_counts_half_of_its_lead() {
+    // The minimum timeout is 8 s. A prober whose clock runs twice as fast has seen 1.6 s of silence, and not 3.25 s.
+    let mut cluster = suspected(&[7, 8], WARNING / 2);
+    let mut encoder = Encoder::default();
+    encoder.push_lead(Lead(3_250));
+    encoder.push(b"node-7", VERDICT);
+    silence(&mut cluster, 7);
+    cluster.filtered.insert((0, 7));
+    receive_encoded(&mut cluster, 0, &encoder);
+    cluster.run(Duration::from_millis(3_800));
+    assert!(failed_at_node_0(&cluster).is_empty());
+    cluster.run(SECOND / 2);
+    assert_eq!(failed_at_node_0(&cluster), [7]);
+}
+
+#[test]
 fn an_early_verdict_ends_the_suspicion_at_the_minimum_timeout_and_not_a_round_later() {
     // Ages grow in steps of 17 ms, and the minimum timeout of 10 s ends just after one.
     let config = Config {
