@@ -25,6 +25,11 @@ impl Broadcast {
         link.is_some_and(|link| link.idle_since().is_none())
     }
 
+    /// Returns true if a packet to a peer has timed out since its last ack.
+    pub(crate) fn is_silent(&self, peer: PeerId) -> bool {
+        self.links.get(peer).is_some_and(|link| link.is_silent())
+    }
+
     /// Returns true if the polls of a peer keep timing out.
     pub(crate) fn is_failing(&self, peer: PeerId) -> bool {
         self.links.get(peer).is_some_and(|link| link.is_failing())

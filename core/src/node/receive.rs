@@ -168,6 +168,13 @@ impl Node {
             self.cx.counters.dropped_other_cluster += 1;
             return;
         };
+        // No search reports a detour that was adopted, and a failing link may wait many seconds for its next poll.
+        let peer = self.paths.peer_of_new_detour(from, &self.cx);
+        if let Some(record) = peer.and_then(|slot| self.members.get(slot))
+            && self.broadcast.is_silent(record.profile.id)
+        {
+            self.broadcast.resend(record.profile.id, &mut self.cx);
+        }
         // The enclosing packet may have further messages.
         let outer_arrival = mem::replace(&mut self.paths.arrival, arrival);
         let is_outer_exposed = self.transport.envelope.is_exposed();

@@ -102,6 +102,11 @@ impl Paths {
         self.has_detours() && self.routes.get(peer) != Route::Direct
     }
 
+    /// Returns the member at an address, if its detour has begun at this instant.
+    pub(crate) fn peer_of_new_detour(&self, addr: SocketAddr, cx: &Cx) -> Option<Slot> {
+        self.routes.peer_of_new_detour(addr, cx)
+    }
+
     /// Returns `true` if a detour has lasted. A silent peer is then more likely out of reach than slow, so
     /// searches begin sooner.
     pub(crate) const fn is_partitioned(&self) -> bool {

@@ -106,6 +106,12 @@ impl Routes {
             .map_or(Route::Direct, |entry| entry.route)
     }
 
+    /// Returns the member at an address, if its detour has begun at this instant.
+    pub(super) fn peer_of_new_detour(&self, addr: SocketAddr, cx: &Cx) -> Option<Slot> {
+        let entry = self.detours.get(&addr)?;
+        (entry.since == cx.now).then_some(entry.peer)
+    }
+
     /// Returns the relay that a peer without a detour probably needs.
     pub(super) fn guess_relay(&self, addr: SocketAddr, cx: &Cx) -> Option<Slot> {
         // A guess is an extra copy, which a full link cannot afford.

@@ -2,7 +2,7 @@
 
 use alloc::vec;
 
-use super::batches::total;
+use super::batches::{stop_probes, total};
 use super::*;
 use crate::keyring::{Key, Keyring};
 use crate::wire::label::Label;
@@ -254,6 +254,21 @@ fn work_that_is_sent_before_a_cut_is_noticed_arrives_too() {
     let mut cluster = encrypted(5);
     cluster.sever(0..1, 1..2);
     assert_works(&mut cluster, 1);
+}
+
+#[test]
+fn a_link_that_has_timed_out_sends_at_once_on_an_adopted_detour() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    stop_probes(&mut cluster);
+    cluster.sever(0..1, 1..2);
+    // Node 1 finds the relay at 800 ms, between two timeouts of node 0, which has not begun a search by then.
+    for (from, to, then) in [(1, 0, 500), (0, 1, 350)] {
+        let node = &mut cluster.nodes[from];
+        node.send(&name(to), b"hello", cluster.now).unwrap();
+        cluster.run(Duration::from_millis(then));
+    }
+    let messages = count(&cluster, |event| matches!(event, Event::Message { .. }));
+    assert_eq!(messages, 2);
 }
 
 #[test]
