@@ -91,6 +91,16 @@ fn a_late_peer_shows_a_queue_to_its_whole_site_only_if_that_is_another() {
 }
 
 #[test]
+fn an_ailing_member_is_behind_a_queue_only_until_it_answers_promptly() {
+    let (mut cx, member) = (after(&[]), place(0, 1));
+    cx.site = Site(0);
+    cx.on_declaration(member.addr, LATE);
+    assert!(cx.is_behind_queue(member));
+    cx.on_round_trip(member, PROMPT, Seen::Nothing);
+    assert!(cx.is_ailing(member.addr) && !cx.is_behind_queue(member));
+}
+
+#[test]
 fn a_queue_within_the_probe_timeout_delays_links_and_no_ping() {
     let mut cx = after(&[]);
     cx.on_round_trip(place(0, 1), LATE / 3, Seen::Queue);
