@@ -1,13 +1,17 @@
 //! Many simultaneous membership changes reach every node quickly, and about once.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use serf_core::{Event, MemberEventKind};
+use serf_core::{Event, MemberEventKind, Node, Status};
 use serf_sim::scenario::Trial;
 use serf_sim::{Cut, Failure, Traffic, World};
 
 const SECOND: Duration = Duration::from_secs(1);
 const NODES: usize = 400;
+
+/// The seeds of a target, which is a share because single nodes can be much slower.
+const SEEDS: Range<u64> = 0..4;
 
 fn cluster() -> World {
     World::builder(1).nodes(NODES).joined().build()
@@ -95,4 +99,63 @@ fn a_node_that_misses_the_batches_after_a_partition_does_not_wait_for_its_next_p
         let report = trial.run(seed);
         assert!(report.held(), "{report}");
     }
+}
+
+/// Cuts off every other node. Returns how long after the first node each of the rest has marked each of those as failed.
+fn delays_after_lost_half(seed: u64, nodes: usize) -> Result<Vec<Duration>, Failure> {
+    let step = SECOND / 4;
+    let mut world = World::builder(seed).nodes(nodes).joined().build();
+    let (lost, rest) = ((0..nodes).step_by(2), (1..nodes).step_by(2));
+    world.cut(Cut::between(lost.clone(), rest));
+    // For each lost member, the nodes that know, and since when the first has.
+    let mut spread = Vec::from_iter(lost.map(|member| (member, 0, Duration::ZERO)));
+    let mut delays = Vec::new();
+    for elapsed in (1..=240).map(|nth| step * nth) {
+        world.run_for(step)?;
+        for (member, known, first) in &mut spread {
+            // The nodes of its own side do not mark it as failed.
+            let holders = world.holders(*member, Status::Failed);
+            if *known == 0 {
+                *first = elapsed;
+            }
+            delays.extend((*known..holders).map(|_| elapsed - *first));
+            *known = holders;
+        }
+    }
+    assert_eq!(delays.len(), nodes * nodes / 4, "seed {seed}");
+    Ok(delays)
+}
+
+#[test]
+fn the_failures_of_a_lost_half_reach_most_nodes_together() -> Result<(), Failure> {
+    let mut delays = Vec::new();
+    for seed in SEEDS {
+        delays.extend(delays_after_lost_half(seed, 140)?);
+    }
+    delays.sort_unstable();
+    let p90 = delays[delays.len() * 9 / 10];
+    assert!(p90 <= SECOND, "{p90:?}");
+    Ok(())
+}
+
+#[test]
+fn most_reports_of_many_joins_are_sent_once() -> Result<(), Failure> {
+    let (members, newcomers) = (40, 64);
+    let mut repeated = 0;
+    for seed in SEEDS {
+        let mut world = World::builder(seed).nodes(members).joined().build();
+        for nth in 0..newcomers {
+            let node = world.add();
+            world.start(node);
+            world.join(node, &[nth % members]).expect("it runs");
+        }
+        world.run_until_converged(60 * SECOND)?;
+        world.run_for(5 * SECOND)?;
+        let nodes = world.running().filter_map(|node| world.node(node));
+        let resent = |node: &Node| node.counters().reports_resent;
+        repeated += nodes.map(resent).sum::<u64>();
+    }
+    // The root sends no batch for an update that it knows already, so some reports are repeated.
+    assert!(repeated < SEEDS.end * newcomers as u64 / 2, "{repeated}");
+    Ok(())
 }

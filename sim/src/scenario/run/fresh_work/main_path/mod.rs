@@ -102,18 +102,6 @@ impl FreshWork<'_> {
         allowance: Duration,
         has_change: impl Fn(&Member) -> bool,
     ) -> Step {
-        self.spreads_to_all_but(0, change, members, allowance, has_change)
-    }
-
-    /// Like [`spreads`](Self::spreads), but does not wait for the last `late` nodes.
-    fn spreads_to_all_but(
-        &mut self,
-        late: usize,
-        change: &str,
-        members: &[usize],
-        allowance: Duration,
-        has_change: impl Fn(&Member) -> bool,
-    ) -> Step {
         let mut peers = self.nodes.clone();
         peers.retain(|it| !members.contains(it));
         let has = |world: &World, node: usize, name: &Name| {
@@ -133,7 +121,7 @@ impl FreshWork<'_> {
             let is_known = |name: &mut Name| lacking(self.world, name) < peers.len();
             let known = unknown.extract_if(.., is_known);
             spreading.extend(known.map(|name| (name, now + limit)));
-            spreading.retain(|(name, _)| lacking(self.world, name) > late);
+            spreading.retain(|(name, _)| lacking(self.world, name) > 0);
             let pause = match (spreading.first(), unknown.first()) {
                 (None, None) => return Ok(()),
                 (Some((name, deadline)), _) if *deadline <= now => {
