@@ -140,9 +140,13 @@ impl Packer<'_> {
         let leaving = self.members.leave_notice(target);
 
         // A node with the same name is not a member here, so gossip to it would be wasted.
-        let fill = match target == source_name {
-            true => Fill::Not,
-            false => Fill::Sent,
+        let fill = if target == source_name {
+            Fill::Not
+        } else if suspected.is_some() && self.cx.tree {
+            // In a small cluster, two pings of a dead member could use up all transmissions of its suspicion.
+            Fill::Uncounted
+        } else {
+            Fill::Sent
         };
         self.filled_packet(to, buf, checksums, Some(ping), &[accusation, leaving], fill)
     }

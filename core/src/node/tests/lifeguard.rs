@@ -143,6 +143,18 @@ fn the_buddy_system_tells_a_suspect_in_the_ack_of_its_own_ping() {
     }
 }
 
+#[test]
+fn pings_of_a_suspect_use_up_no_transmissions_of_its_suspicion() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.run(3 * SECOND);
+    accuse(&mut cluster, 2, 0);
+    let node = &mut cluster.nodes[0];
+    let slot = node.members.table().find((&name(2)).into()).unwrap();
+    (0..10).for_each(|_| node.members.tell_suspect(slot, &mut node.cx));
+    while !matches!(node.poll_action(&mut Vec::new()), Action::Wait(_)) {}
+    assert_eq!(node.gossip.updates(), 1);
+}
+
 /// Returns which of two suspect or dead members get their accusation first in a gossip packet.
 fn accused_first_in_gossip(lifeguard: Lifeguard, dead: bool) -> BTreeSet<SocketAddr> {
     let mut lone = Cluster::joined(3, config(lifeguard));
