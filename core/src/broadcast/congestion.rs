@@ -206,10 +206,15 @@ impl Window {
         }
     }
 
-    pub(super) fn on_loss(&mut self) {
+    /// Halves the window, because a packet has outlasted the timeout of this `estimate`.
+    pub(super) fn on_loss(&mut self, estimate: &RoundTrip) {
         // The last bound keeps a loss from growing a window that a queue has made smaller.
         self.packets = (self.packets / 2).max(MIN_WINDOW).min(self.packets);
-        self.credit = Some(0);
+        // Before the first sample, the peer may only be further away than guessed. The end of slow
+        // start would then throttle every later burst, and most on such a long path.
+        if estimate.sampled {
+            self.credit = Some(0);
+        }
     }
 
     /// Halves the part of the window that is in use, because the queue on the path is too long. Returns false if
@@ -279,13 +284,23 @@ mod tests {
         let mut window = Window::default();
         (0..16).for_each(|_| window.on_ack(Duration::ZERO, LIMIT));
         assert_eq!(window.packets(), 32);
-        window.on_loss();
+        let measured = estimate(|sent| sent + 1);
+        window.on_loss(&measured);
         (0..15).for_each(|_| window.on_ack(Duration::ZERO, LIMIT));
         assert_eq!(window.packets(), 16);
         window.on_ack(Duration::ZERO, LIMIT);
         assert_eq!(window.packets(), 17);
-        (0..8).for_each(|_| window.on_loss());
+        (0..8).for_each(|_| window.on_loss(&measured));
         assert_eq!(window.packets(), MIN_WINDOW as usize);
+    }
+
+    #[test]
+    fn a_timeout_before_the_first_sample_does_not_end_slow_start() {
+        let mut window = Window::default();
+        window.on_loss(&RoundTrip::guess(EXPECTED));
+        assert_eq!(window.packets(), 8);
+        (0..8).for_each(|_| window.on_ack(Duration::ZERO, LIMIT));
+        assert_eq!(window.packets(), 16);
     }
 
     #[test]

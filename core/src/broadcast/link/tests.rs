@@ -120,8 +120,10 @@ fn a_packet_that_more_than_a_window_has_overtaken_is_lost_before_its_timeout() {
     let is_lost_after = |packets: u32| {
         let mut cx = Cx::alone(Config::lan());
         let mut link = link_after(&[0], &mut cx);
-        // After a loss, the window grows by only one packet in each round trip.
-        link.window.on_loss();
+        // After a loss on a measured path, the window grows by only one packet in each round trip.
+        let (sent, acked) = (cx.now, cx.now);
+        link.measure(Flight { sent, acked }, &cx);
+        link.window.on_loss(&link.round_trip);
         for seq in 1..=packets {
             link.push(Item::new([0; 10].into(), 10, cx.now), &mut cx);
             link.transmit(seq, ROOM, &mut cx);

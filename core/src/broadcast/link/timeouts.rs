@@ -64,7 +64,7 @@ impl Link {
             // count as failing.
             if packet.sent >= self.last_timeout {
                 self.last_timeout = cx.now;
-                self.window.on_loss();
+                self.window.on_loss(&self.round_trip);
                 self.is_in_doubt = packet.overtaken == 0;
                 // A peer that has acknowledged anything since this packet left is not silent. One
                 // lost packet is no reason to poll or bypass it.
