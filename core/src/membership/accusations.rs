@@ -16,8 +16,13 @@ use crate::member::{Name, Slot};
 use crate::transport::UNAWAITED_SEQ;
 use crate::wire::message::{Accusation, RawName};
 
-/// How many of the nodes that receive a suspicion in a batch send it to its member, on average.
-const MESSENGERS: u64 = 6;
+/// Returns how many of the nodes that receive a suspicion in a batch send it to its member, on average.
+///
+/// If the member is cut off from half of them, six all miss it once in 20 times, and 16 once in 3,000. A small cluster
+/// keeps to six, because more would be a large share of its traffic.
+fn messengers(members: u64) -> u64 {
+    (members / 16).clamp(6, 16)
+}
 
 /// A member that did not answer a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,7 +91,8 @@ impl Members {
         self.transition(slot, Transition::Suspect { incarnation }, cx);
         // The member's time runs from now, but the tree passes over suspects, and the pings of the prober and the root can
         // fail for the same reason as the probe. A member that paused later would fail without having had any chance to refute.
-        if draw % (self.table.live() as u64) < MESSENGERS {
+        let members = self.table.live() as u64;
+        if draw % members < messengers(members) {
             self.tell_suspect(slot, cx);
         }
         Change::Suspected { slot, by }

@@ -12,7 +12,12 @@ pub(super) const NODES: usize = 100;
 
 /// Returns a converged cluster, in which `prepare` has changed each node before it was introduced.
 pub(super) fn cluster_with(prepare: impl Fn(usize, &mut Node)) -> Cluster {
-    let mut cluster = Cluster::new(NODES, Config::lan());
+    cluster_of(NODES, prepare)
+}
+
+/// Like [`cluster_with`], for any number of nodes.
+pub(super) fn cluster_of(nodes: usize, prepare: impl Fn(usize, &mut Node)) -> Cluster {
+    let mut cluster = Cluster::new(nodes, Config::lan());
     for (n, node) in cluster.nodes.iter_mut().enumerate() {
         prepare(n, node);
     }

@@ -73,7 +73,7 @@ fn entry(state: SyncState, name: &Name, addr: SocketAddr) -> SyncEntry<'_> {
 }
 
 /// Returns a push/pull with member 1 at incarnation 1.
-fn exchange(node: &mut Node, state: SyncState) {
+pub(super) fn exchange(node: &mut Node, state: SyncState) {
     let mut frame = Vec::new();
     let mut writer = SyncWriter::new(&mut frame, false, VersionRange::EMPTY, 1_000);
     assert!(writer.push(&entry(SyncState::Alive, &name(0), addr(0))));

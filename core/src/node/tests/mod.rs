@@ -24,6 +24,7 @@ mod keys;
 mod large_events;
 mod lifeguard;
 mod merging;
+mod messengers;
 mod minorities;
 mod mixed;
 mod moves;

@@ -67,17 +67,6 @@ fn a_verdict_counts_only_if_the_member_does_not_answer() {
 }
 
 #[test]
-fn a_member_that_the_batch_with_its_suspicion_misses_still_refutes_at_once() {
-    let mut cluster = suspected(&[], WARNING);
-    for node in (0..NODES).filter(|it| *it != 7) {
-        receive(&mut cluster, node, &[7], SUSPICION);
-    }
-    cluster.run(SECOND);
-    let suspects = |node: &Node| node.member("node-7").unwrap().suspected();
-    assert!(!cluster.nodes.iter().any(suspects));
-}
-
-#[test]
 fn a_verdict_without_a_suspicion_only_begins_one() {
     let mut cluster = suspected(&[], WARNING);
     silence(&mut cluster, 7);
