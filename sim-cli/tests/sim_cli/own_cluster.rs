@@ -103,7 +103,7 @@ fn tune_recommends_the_fastest_safe_setting_whatever_the_number_of_jobs() {
         "--pauses",
         "3s",
         "--effort",
-        "0.01",
+        "0.02",
         "--detection-times",
         "2s,8s,12s",
     ];
