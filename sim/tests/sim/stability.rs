@@ -130,8 +130,8 @@ fn offers_of_repair_do_not_starve_the_link_that_has_to_carry_them() {
 /// Without tags, the members on both sides share one budget, and no ack is ever late.
 #[test]
 fn a_policer_between_untagged_sites_does_not_stay_full() {
-    for (nodes, first_site, bandwidth, every) in
-        [(56, 22, 116_960, "28ms"), (70, 16, 34_880, "125ms")]
+    for (nodes, first_site, bandwidth, every, seeds) in
+        [(56, 22, 80_000, "28ms", 2), (70, 16, 34_880, "125ms", 8)]
     {
         let text = format!(
             "lasts = '48s'
@@ -145,8 +145,11 @@ fn a_policer_between_untagged_sites_does_not_stay_full() {
             expect.back_to_normal_within = '10s'",
             nodes - first_site
         );
-        let report = Trial::parse(&text).unwrap().run(0);
-        assert!(report.held(), "{report}");
+        let trial = Trial::parse(&text).unwrap();
+        for seed in 0..seeds {
+            let report = trial.run(seed);
+            assert!(report.held(), "{report}");
+        }
     }
 }
 

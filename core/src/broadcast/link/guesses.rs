@@ -125,6 +125,14 @@ impl Link {
         }
         if packet.paid > 0 {
             cx.refund(self.site(), packet.paid);
+        }
+        // Nor may retransmissions and their polls pay for each other. What a policer lets through takes the place of other
+        // packets, so each loss would cause the next. A poll stands for the item that waits behind it.
+        let payload = packet.items.last().or(self.queue.front());
+        if payload.is_some_and(|item| item.attempts > 1) {
+            return;
+        }
+        if packet.paid > 0 {
             // A refund alone would leave nothing to pay for the guesses that a lossy path drops. But a policer between
             // two sites passes small packets best, so polls that earned further polls could keep it full.
             if self.site() == cx.site || !packet.items.is_empty() {
