@@ -27,7 +27,7 @@ fn suspects_that_half_of_the_others_cannot_reach_all_refute_at_once() {
     stop_probes(&mut cluster);
     let suspects = Vec::from_iter(200..250);
     for node in 0..200 {
-        let is_cut = |suspect: &&usize| (node + **suspect) % 2 == 0;
+        let is_cut = |suspect: &&usize| (node + **suspect).is_multiple_of(2);
         let cuts = suspects.iter().filter(is_cut).map(|it| (node, *it));
         cluster.deaf.extend(cuts);
         receive(&mut cluster, node, &suspects, SUSPICION);
