@@ -61,7 +61,7 @@ TINY = {
     r"(benches/figures.py .*)": r"\1 --size 3 --minutes 0.02 --rounds 1 --packets 100",
     r'--nodes ([\d,]+|"\$\w+")': "--nodes 12",
     r"--seeds \d+(?=\s)": "--seeds 1",
-    r"--seeds 0\.\.\d+": "--seeds 0..1",
+    r"--seeds \d+\.\.\d+": "--seeds 0..1",
     r"--tries \d+": "--tries 2",
     r"--rates [\d,]+": "--rates 20",
     r"--effort [\d.]+": "--effort 0.05",
