@@ -16,7 +16,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests use namespaces, mounts and io_uring.
       options: --privileged --init --ulimit memlock=-1
     steps:
@@ -37,13 +37,6 @@ jobs:
       - run: .ci/run
       - run: .ci/run features benches crates determinism
         if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-
-  msrv:
-    runs-on: ubuntu-latest
-    container: rust:1.89-bookworm
-    steps:
-      - uses: actions/checkout@v6
-      - run: cargo check --workspace --all-features --locked
 
   advisories:
     runs-on: ubuntu-latest
@@ -71,7 +64,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Each agent runs in a network namespace.
       options: --privileged --init
     steps:

@@ -72,7 +72,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The agents run in a network namespace.
       options: --privileged --init
     steps:
@@ -81,5 +81,8 @@ jobs:
       - run: rustup component add clippy rustfmt
       - run: rustup target add wasm32-unknown-unknown aarch64-unknown-linux-gnu aarch64-apple-darwin x86_64-pc-windows-msvc
       - run: .ci/run tools build
-      - run: apt-get install -qy --no-install-recommends nodejs qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+      - run: apt-get install -qy --no-install-recommends qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross
       - run: for platform in wasm aarch64 macos windows loopback; do SEEDS=100 .ci/platforms "$platform"; done

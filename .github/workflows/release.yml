@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # buildah and the trials of the package and the image use namespaces and mounts.
       options: --privileged --init
     env:

@@ -29,11 +29,12 @@
 //!
 //! # Requirements
 //!
-//! The program must use compio 0.17, because each version has its own current runtime. It uses io_uring where the
-//! kernel allows that, and polling otherwise. On systems other than Unix, this crate is empty.
+//! The program must use compio 0.19 or 0.17, because each version has its own current runtime. It uses io_uring where
+//! the kernel allows that, and polling otherwise. On systems other than Unix, this crate is empty.
 
 #![cfg(unix)]
 
+mod current;
 mod sockets;
 mod watched;
 
@@ -68,7 +69,7 @@ pub async fn bind_with_events(options: Options) -> Result<(Handle, Events), Bind
         events,
         event_loop,
     } = start(Compio, options, Resolver::system()).await?;
-    compio::runtime::spawn(event_loop.run()).detach();
+    current::spawn(event_loop.run());
     Ok((handle, events))
 }
 
@@ -83,6 +84,6 @@ pub async fn bind_with_events(options: Options) -> Result<(Handle, Events), Bind
 #[must_use]
 pub fn attach(node: &Handle) -> Handle {
     let (handle, serving) = adapter::attach(Compio, node);
-    compio::runtime::spawn(serving).detach();
+    current::spawn(serving);
     handle
 }

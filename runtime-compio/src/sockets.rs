@@ -11,6 +11,7 @@ use rustix::io::Errno;
 use serf_runtime::adapter;
 use socket2::{Domain, Socket, Type};
 
+use crate::current;
 use crate::watched::Watched;
 
 /// A wait that continues when its caller stops waiting.
@@ -29,12 +30,12 @@ impl adapter::Runtime for Compio {
     fn datagrams(&self, socket: UdpSocket) -> io::Result<Datagrams> {
         Ok(Datagrams {
             wait: None,
-            watched: Rc::new(Watched::new(socket)?),
+            watched: Rc::new(Watched::new(socket)),
         })
     }
 
     fn listener(&self, socket: TcpListener) -> io::Result<Listener> {
-        Ok(Listener(Watched::new(socket)?))
+        Ok(Listener(Watched::new(socket)))
     }
 
     async fn connect(&self, to: SocketAddr) -> io::Result<Stream> {
@@ -46,7 +47,7 @@ impl adapter::Runtime for Compio {
         {
             return Err(error);
         }
-        let watched = Watched::new(TcpStream::from(socket))?;
+        let watched = Watched::new(TcpStream::from(socket));
         watched.writable().await?;
         match watched.socket.take_error()? {
             Some(error) => Err(error),
@@ -59,7 +60,7 @@ impl adapter::Runtime for Compio {
     }
 
     fn spawn(&self, task: adapter::Task<Self>) {
-        compio::runtime::spawn(task.run()).detach();
+        current::spawn(task.run());
     }
 }
 
@@ -98,7 +99,7 @@ impl adapter::Listener for Listener {
         let (socket, from) = self.0.read_with(TcpListener::accept).await?;
         socket.set_nonblocking(true)?;
         socket.set_nodelay(true)?;
-        Ok((Stream(Watched::new(socket)?), from))
+        Ok((Stream(Watched::new(socket)), from))
     }
 }
 
@@ -122,7 +123,7 @@ pub(crate) struct Timer(Wait<()>);
 
 impl adapter::Timer for Timer {
     fn set(&mut self, at: Instant) {
-        self.0 = Box::pin(compio::time::sleep_until(at));
+        self.0 = Box::pin(current::sleep_until(at));
     }
 
     async fn fired(&mut self) {

@@ -5,42 +5,28 @@
 
 use std::io;
 use std::net::Shutdown;
-use std::os::fd::{AsFd, AsRawFd as _, BorrowedFd, RawFd};
+use std::os::fd::AsFd;
 
-use compio::net::PollFd;
 use socket2::SockRef;
+
+use crate::current;
 
 /// A socket that is closed as soon as it is dropped.
 pub(crate) struct Watched<S: AsFd> {
-    readiness: PollFd<Descriptor>,
     pub(crate) socket: S,
 }
 
-/// The number of a socket. A wait must not own the socket: compio frees a cancelled one only later, and never if
-/// its runtime is ending.
-struct Descriptor(RawFd);
-
-impl AsFd for Descriptor {
-    #[allow(unsafe_code, reason = "compio's operations cannot borrow")]
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        // SAFETY: compio uses the descriptor to start and to cancel a wait. Each wait borrows the `Watched` that owns
-        // the socket, so both happen while it is open.
-        unsafe { BorrowedFd::borrow_raw(self.0) }
-    }
-}
-
 impl<S: AsFd> Watched<S> {
-    pub(crate) fn new(socket: S) -> io::Result<Self> {
-        let readiness = PollFd::new(Descriptor(socket.as_fd().as_raw_fd()))?;
-        Ok(Self { readiness, socket })
+    pub(crate) fn new(socket: S) -> Self {
+        Self { socket }
     }
 
     pub(crate) async fn readable(&self) -> io::Result<()> {
-        self.readiness.read_ready().await
+        current::readable(self.socket.as_fd()).await
     }
 
     pub(crate) async fn writable(&self) -> io::Result<()> {
-        self.readiness.write_ready().await
+        current::writable(self.socket.as_fd()).await
     }
 
     /// Repeats an operation whenever the socket is readable, until it does not block.

@@ -140,7 +140,6 @@ pub fn report_page(
 
 /// Runs the command.
 #[doc(hidden)]
-#[must_use]
 pub fn main() -> ExitCode {
     LazyLock::force(&junit::STARTED);
     let cli = Cli::parse();

@@ -34,8 +34,8 @@ pub(crate) enum Domain {
 /// Derives a 32-byte seed for one consumer.
 pub(crate) fn derive(seed: u64, domain: Domain, id: u64, nth: u64) -> [u8; 32] {
     let mut out = [0; 32];
-    for (lane, chunk) in (0u64..).zip(out.chunks_exact_mut(8)) {
-        chunk.copy_from_slice(&derive_word(seed, domain, [id, nth, lane]).to_le_bytes());
+    for (lane, chunk) in (0u64..).zip(out.as_chunks_mut().0) {
+        *chunk = derive_word(seed, domain, [id, nth, lane]).to_le_bytes();
     }
     out
 }
@@ -63,8 +63,8 @@ pub(crate) fn scale(word: u64, bound: u64) -> u64 {
 fn derive_word(seed: u64, domain: Domain, words: [u64; 3]) -> u64 {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&(domain as u64).to_le_bytes());
-    for (word, chunk) in words.iter().zip(bytes[8..].chunks_exact_mut(8)) {
-        chunk.copy_from_slice(&word.to_le_bytes());
+    for (word, chunk) in words.iter().zip(bytes[8..].as_chunks_mut().0) {
+        *chunk = word.to_le_bytes();
     }
     xxh3_64_with_seed(&bytes, seed)
 }

@@ -92,7 +92,6 @@ const COMMANDS: &[Entry] = &[
 ];
 
 /// Runs the command line. The arguments are those after the program's name.
-#[must_use]
 pub fn run(args: &[String]) -> ExitCode {
     let before_dashes = || args.iter().take_while(|arg| *arg != "--");
     let asks = |names: &[&str]| before_dashes().any(|arg| names.contains(&arg.as_str()));

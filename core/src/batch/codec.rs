@@ -98,8 +98,7 @@ impl<'a> Encoder<'a> {
     }
 
     fn append(&mut self, value: &impl Serialize) {
-        let bytes = postcard::to_extend(value, core::mem::take(&mut self.bytes));
-        self.bytes = bytes.expect("writing to a vector cannot fail");
+        postcard::to_extend(value, &mut self.bytes).expect("writing to a vector cannot fail");
     }
 }
 

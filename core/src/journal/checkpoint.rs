@@ -2,6 +2,7 @@
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
+use core::convert::Infallible;
 
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
@@ -66,17 +67,19 @@ pub(crate) fn serialise(node: &impl Serialize) -> Vec<u8> {
 
     impl Flavor for Output<'_> {
         type Output = ();
+        type PushError = Infallible;
+        type FinalizeError = Infallible;
 
-        fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
             self.try_extend(&[byte])
         }
 
-        fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
             self.0.put(bytes);
             Ok(())
         }
 
-        fn finalize(self) -> postcard::Result<()> {
+        fn finalize(self) -> Result<(), Infallible> {
             Ok(())
         }
     }

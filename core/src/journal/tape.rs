@@ -135,9 +135,8 @@ impl Recording {
             return;
         }
         let start = self.written.len();
-        let mut written = core::mem::take(&mut self.written);
-        written.extend_from_slice(&[0; RECORD_HEADER]);
-        self.written = postcard::to_extend(entry, written).expect("every input is serialisable");
+        self.written.extend_from_slice(&[0; RECORD_HEADER]);
+        postcard::to_extend(entry, &mut self.written).expect("every input is serialisable");
         let (header, entry) = self.written[start..].split_at_mut(RECORD_HEADER);
         match record_header(entry) {
             Some(known) if start + entry.len() <= MAX_WAITING => header.copy_from_slice(&known),

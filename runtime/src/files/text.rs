@@ -83,8 +83,7 @@ pub fn explain(text: &str, error: &serde_json::Error) -> Option<NotJson> {
     let (line, column) = (error.line(), error.column());
     let content = text.lines().nth(line.checked_sub(1)?)?;
     // The column is that of the last byte that was looked at.
-    let at = (0..=column.saturating_sub(1).min(content.len())).rev();
-    let at = at.into_iter().find(|at| content.is_char_boundary(*at))?;
+    let at = content.floor_char_boundary(column.saturating_sub(1));
     let (before, rest) = content.split_at(at);
     if rest.starts_with('`') || content.trim_start().starts_with("```") {
         return Some(NotJson::Fence { line });

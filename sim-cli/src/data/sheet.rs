@@ -6,7 +6,7 @@ use crate::BadInput;
 use crate::source::read_bytes;
 
 /// The comma comes last, because it can also be a decimal mark.
-const DELIMITERS: [u8; 4] = [b'\t', b';', b'|', b','];
+const DELIMITERS: [u8; 4] = *b"\t;|,";
 
 /// The header must be among this many rows. Titles and notes may precede it.
 const HEADER_ROWS: usize = 20;

@@ -134,7 +134,7 @@ fn an_encrypted_journal_needs_its_keys_and_reports_that() {
         fs::write(place.path().join(name), bytes).expect("the directory is writable");
     };
     write("journal", &journal(Some(key.clone())));
-    write("keys", format!("[\"{}\"]", &*key.to_base64()).as_bytes());
+    write("keys", format!("[\"{}\"]", *key.to_base64()).as_bytes());
     write("wrong", b"[\"no key\"]");
     let (code, _, err) = replay(place.path(), &["journal"]);
     assert_eq!(code, Some(2));

@@ -172,10 +172,7 @@ async fn run(
 
 /// Returns the last [`REPORTED_BYTES`], from the start of a line if there is one.
 fn end_of(text: &str) -> &str {
-    let mut start = text.len().saturating_sub(REPORTED_BYTES);
-    while !text.is_char_boundary(start) {
-        start += 1;
-    }
+    let start = text.ceil_char_boundary(text.len().saturating_sub(REPORTED_BYTES));
     match text[start..].split_once('\n') {
         Some((_, lines)) if start > 0 && !lines.is_empty() => lines,
         _ => &text[start..],

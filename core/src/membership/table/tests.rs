@@ -185,7 +185,7 @@ proptest! {
             prop_assert_eq!(pooled.identity(), plain.identity());
             prop_assert_eq!(listed(&pooled), listed(&plain));
         }
-        let saved = |table: &Table| postcard::to_allocvec(&table.pages).unwrap();
+        let saved = |table: &Table| postcard::to_vec(&table.pages).unwrap();
         prop_assert_eq!(saved(&pooled), saved(&plain));
     }
 }

@@ -133,8 +133,8 @@ fn insert_compound_header(buf: &mut Vec<u8>, at: usize, lens: &[u16]) {
         kind::COMPOUND,
         u8::try_from(lens.len()).expect("at most 127 messages are written"),
     ]);
-    for (entry, len) in table.chunks_exact_mut(2).zip(lens) {
-        entry.copy_from_slice(&len.to_be_bytes());
+    for (entry, len) in table.as_chunks_mut().0.iter_mut().zip(lens) {
+        *entry = len.to_be_bytes();
     }
 }
 

@@ -1,6 +1,7 @@
 //! Length-prefixed values, which let a decoder skip unknown data.
 
 use alloc::vec::Vec;
+use core::convert::Infallible;
 
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
@@ -12,9 +13,11 @@ struct Tail<'a>(&'a mut Vec<u8>);
 
 impl Flavor for Tail<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, data: &[u8]) -> Result<(), Infallible> {
         match data {
             // Most integers and lengths are one byte, and a push is much faster than a copy.
             [byte] => self.0.push(*byte),
@@ -24,13 +27,13 @@ impl Flavor for Tail<'_> {
     }
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
     #[inline]
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }

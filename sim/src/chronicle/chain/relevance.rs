@@ -76,8 +76,8 @@ impl Relevance {
     /// Notes that the event or the query has been sent.
     pub(super) fn begin(&mut self, name: &str, payload: &[u8]) {
         let signature = match self.symptom {
-            Symptom::Event { ltime, .. } => postcard::to_allocvec(&(ltime, name, payload.len())),
-            Symptom::Response { query, .. } => postcard::to_allocvec(&(query.ltime, query.id)),
+            Symptom::Event { ltime, .. } => postcard::to_vec(&(ltime, name, payload.len())),
+            Symptom::Response { query, .. } => postcard::to_vec(&(query.ltime, query.id)),
             Symptom::FalseFailure { .. } => return,
         };
         self.signature = signature.expect("numbers and text can be encoded");

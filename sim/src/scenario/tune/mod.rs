@@ -135,7 +135,7 @@ pub fn assess(
             }
             strata.extend(rare);
             let assessment = summary(&silence, &strata, &others);
-            return Ok(Some(assessment).filter(|_| !bench.is_stopped()));
+            return Ok((!bench.is_stopped()).then_some(assessment));
         }
         for (stratum, cause) in strata.iter_mut().zip(&assessment.causes) {
             stratum.review(cause.failures_per_week, rate.low, goal.per_week);

@@ -24,7 +24,7 @@ pub use tokio::{ManyThreads, OneThread};
 pub use turmoil::Turmoil;
 
 #[cfg(unix)]
-pub use compio::Compio;
+pub use compio::{Compio, OlderCompio};
 #[cfg(all(feature = "glommio", target_os = "linux"))]
 pub use glommio::{Glommio, glommio_runs};
 

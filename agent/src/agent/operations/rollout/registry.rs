@@ -155,11 +155,7 @@ impl Agent {
         let mut rest = json.as_str();
         header.parts = 0;
         while !rest.is_empty() {
-            let mut end = PART_BYTES.min(rest.len());
-            while !rest.is_char_boundary(end) {
-                end -= 1;
-            }
-            let (part, later) = rest.split_at(end);
+            let (part, later) = rest.split_at(rest.floor_char_boundary(PART_BYTES));
             self.write_key(part_key(&header.id, header.parts), part.to_owned())
                 .await?;
             header.parts += 1;

@@ -205,7 +205,7 @@ proptest! {
         let entry = SyncEntry { state: states[state], intent: parts.intent(), alive: parts.alive() };
         let mut by_hand = Vec::new();
         alive::append_entry(&mut by_hand, &entry);
-        prop_assert_eq!(&by_hand, &postcard::to_allocvec(&entry).expect("it serializes"));
+        prop_assert_eq!(&by_hand, &postcard::to_vec(&entry).expect("it serializes"));
         prop_assert_eq!(alive::read_entry(&by_hand), Some(entry));
     }
 
@@ -215,7 +215,7 @@ proptest! {
         damage in vec_of((any::<prop::sample::Index>(), any::<u8>()), 0..4),
         cut: prop::sample::Index,
     ) {
-        let mut bytes = postcard::to_allocvec(&parts.alive()).expect("it serializes");
+        let mut bytes = postcard::to_vec(&parts.alive()).expect("it serializes");
         for (at, byte) in damage {
             let at = at.index(bytes.len());
             bytes[at] = byte;
@@ -240,10 +240,10 @@ proptest! {
         let ack = Ack { seq, payload: &parts.bytes };
         let mut by_hand = Vec::new();
         probe::append_ping(&mut by_hand, &ping);
-        prop_assert_eq!(&by_hand, &postcard::to_allocvec(&ping).expect("it serializes"));
+        prop_assert_eq!(&by_hand, &postcard::to_vec(&ping).expect("it serializes"));
         let len = by_hand.len();
         probe::append_ack(&mut by_hand, &ack);
-        prop_assert_eq!(&by_hand[len..], &postcard::to_allocvec(&ack).expect("it serializes"));
+        prop_assert_eq!(&by_hand[len..], &postcard::to_vec(&ack).expect("it serializes"));
         prop_assert_eq!(probe::read_ping(&by_hand), Some(ping));
         prop_assert_eq!(probe::read_ack(&by_hand[len..]), Some(ack));
 
@@ -262,7 +262,7 @@ proptest! {
             if let Some(accusation) = accusation {
                 let mut by_hand = Vec::new();
                 probe::append_accusation(&mut by_hand, 5, &accusation);
-                prop_assert_eq!(Ok(by_hand), postcard::to_allocvec(&(5_u8, accusation)));
+                prop_assert_eq!(Ok(by_hand), postcard::to_vec(&(5_u8, accusation)));
             }
         }
     }
