@@ -2,7 +2,9 @@
 //! them out of it.
 
 use std::fmt::{self, Formatter, Write};
+use std::sync::LazyLock;
 
+use regex::Regex;
 use rmpv::Value;
 
 /// A value that stands alone.
@@ -91,9 +93,14 @@ fn write_quoted(text: &[u8], f: &mut Formatter<'_>) -> fmt::Result {
     f.write_char('"')
 }
 
+/// Go prints letters, marks, numbers, punctuation, symbols and the ASCII space as they are.
 fn is_printable(c: char) -> bool {
-    // A character goes first, because a leading combining mark would be escaped.
-    c.is_ascii_graphic() || c == ' ' || format!("x{c}").escape_debug().count() == 2
+    static PRINTABLE: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"[\pL\pM\pN\pP\pS]").expect("the pattern is valid"));
+    match c {
+        ' '..='~' => true,
+        _ => PRINTABLE.is_match(c.encode_utf8(&mut [0; 4])),
+    }
 }
 
 #[cfg(test)]

@@ -232,7 +232,11 @@ impl Scheduler {
             {
                 now = timers.step(now, present).await.min(present);
                 if timers.deadlines(now, present) > 0 {
-                    clocks.set_lag(present - now);
+                    let overshoot = timers.overshoot(now);
+                    clocks.set_lag(present - now - overshoot);
+                    if !overshoot.is_zero() {
+                        tokio::time::advance(overshoot).await;
+                    }
                     tasks.run().await?;
                     clocks.set_lag(Duration::ZERO);
                     // A task can advance the clock itself.

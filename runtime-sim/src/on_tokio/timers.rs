@@ -58,7 +58,7 @@ impl Timers {
     /// Moves the clock from `since` towards `present`, fires the timers of at most one deadline, and returns the new
     /// time. No task may be ready.
     pub(super) async fn step(&self, since: Instant, present: Instant) -> Instant {
-        // tokio moves its clock by whole milliseconds.
+        // Before version 1.55, tokio moves its clock by whole milliseconds, and so past the deadline.
         let most = (present - since).as_millis() as u64;
         let limit = self.origin + Duration::from_millis(self.tick(since) + most);
         let mut limit = pin!(sleep_until(limit));
@@ -71,6 +71,14 @@ impl Timers {
             Poll::Pending
         })
         .await
+    }
+
+    /// Returns how much further the clock has to move after a step to `now`.
+    ///
+    /// A real clock is past a timer's deadline when that fires. Otherwise a loop of `sleep(0)` would never wait.
+    pub(super) fn overshoot(&self, now: Instant) -> Duration {
+        let deadline = self.origin + Duration::from_millis(self.tick(now));
+        (deadline + Duration::from_nanos(1)).saturating_duration_since(now)
     }
 
     fn tick(&self, time: Instant) -> u64 {
