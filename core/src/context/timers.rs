@@ -76,6 +76,8 @@ timers! {
     Gap,
     /// Repair the members without waiting for a probe.
     CatchUp,
+    /// Compare checksums without waiting for a probe.
+    Compare,
     /// Push a large event to legacy members.
     LargeEvent,
     /// Announce the departure of a leave, or repeat it.
@@ -84,7 +86,7 @@ timers! {
     Stop,
 }
 
-const _: () = assert!(COUNT < 32, "there is a bit for each");
+const _: () = assert!(COUNT < 64, "there is a bit for each");
 
 /// The deadline of each timer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -92,7 +94,7 @@ const _: () = assert!(COUNT < 32, "there is a bit for each");
 pub(crate) struct Timers {
     due: [Instant; COUNT],
     /// One bit for each running timer, so that the others are skipped.
-    running: u32,
+    running: u64,
     /// The earliest deadline, or a lower bound on it if `stale` is set.
     first: Instant,
     stale: bool,
@@ -174,7 +176,7 @@ impl Timers {
     /// Returns the indices of the running timers, starting at `from`.
     #[inline(always)]
     fn running(&self, from: usize) -> impl Iterator<Item = usize> + use<> {
-        let mut left = self.running & (u32::MAX << from);
+        let mut left = self.running & (u64::MAX << from);
         core::iter::from_fn(move || {
             let next = left.trailing_zeros() as usize;
             left &= left.wrapping_sub(1);

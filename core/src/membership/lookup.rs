@@ -151,12 +151,13 @@ impl Members {
         if !to.tree {
             return None;
         }
-        let mut live = self
-            .table
-            .iter()
-            .filter(|(_, record)| record.state().is_live());
-        live.find(|(_, record)| record.profile.addr == to.addr)
-            .map(|(slot, _)| slot)
+        self.live_at(to.addr).map(|(slot, _)| slot)
+    }
+
+    /// Returns the live member at an address, in linear time.
+    pub(crate) fn live_at(&self, addr: SocketAddr) -> Option<(Slot, &Record)> {
+        let mut members = self.table.iter();
+        members.find(|(_, record)| record.state().is_live() && record.profile.addr == addr)
     }
 }
 

@@ -148,7 +148,12 @@ impl Node {
                 }
             }
             Acked::Helped | Acked::Late => return,
-            Acked::Unknown if ack.seq == UNAWAITED_SEQ => return,
+            Acked::Unknown if ack.seq == UNAWAITED_SEQ => {
+                if let Some(theirs) = checksums {
+                    self.on_checksums(theirs, |members| members.live_at(from).map(|it| it.1));
+                }
+                return;
+            }
             Acked::Unknown if self.members.on_verification_ack(ack.seq, &mut self.cx) => return,
             Acked::Unknown if self.on_farewell_ack(ack.seq) => return,
             Acked::Unknown => {

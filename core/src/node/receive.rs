@@ -212,7 +212,7 @@ impl Node {
                 self.spreader().flush_state();
             }
             Message::Recipient(_) | Message::BatchOffer(_) => {}
-            Message::Checksums(checksums) => self.repair.received = Some(*checksums),
+            Message::Checksums(checksums) => self.repair.on_checksums(*checksums, from, &self.cx),
             Message::Digest(digest) => self.legacy.digest = Some(*digest),
             Message::Direct(message) => {
                 self.direct

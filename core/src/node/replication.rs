@@ -205,7 +205,8 @@ impl Node {
         let mut members_differ = false;
         for topic in topics {
             members_differ |= topic == Topic::Members;
-            self.repair_handler().offer(topic, &peer);
+            self.repair_handler()
+                .on_difference(topic, &peer, topic != Topic::Members);
         }
         members_differ
     }

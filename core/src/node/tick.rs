@@ -54,7 +54,10 @@ impl Node {
         match timer {
             Timer::Probe | Timer::Gossip => {}
             Timer::Suspicion => self.expire_suspicions(),
-            Timer::ProbeTimeout => self.ask_helpers(),
+            Timer::ProbeTimeout => {
+                self.ask_helpers();
+                self.repair_handler().keep_comparing();
+            }
             Timer::ProbeEnd => self.end_probe(),
             Timer::Overdue => self.suspect_overdue(),
             Timer::Nack => self.detector.send_nacks(cx),
@@ -97,6 +100,7 @@ impl Node {
             Timer::Census => self.advance_census(),
             Timer::Gap => self.repair_gaps(),
             Timer::CatchUp => self.repair_handler().catch_up(),
+            Timer::Compare => self.repair_handler().keep_comparing(),
             Timer::Depart => self.advance_departure(),
             Timer::Stop => self.stop(),
         }

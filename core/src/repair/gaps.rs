@@ -46,6 +46,7 @@ impl RepairHandler<'_> {
                 && let Some(peer) = self.peer_for_gaps(topic)
                 && self.pay_for_gaps(&peer, topic, gaps.len())
             {
+                self.repair.contacts.on_request(&peer, self.cx);
                 self.send_request(&peer, topic, Request::listing(gaps), 0, Delivery::Once);
             }
         }
@@ -79,7 +80,10 @@ impl RepairHandler<'_> {
     /// Chooses the peer to ask for the gaps of a topic.
     fn peer_for_gaps(&mut self, topic: Topic) -> Option<Peer> {
         if topic == Topic::Events
-            && let Some(sender) = self.overdue_sender().or_else(|| self.far_sender())
+            && let Some(sender) = self
+                .overdue_sender()
+                .or_else(|| self.far_sender())
+                .or_else(|| self.sender_in_place_of_site())
         {
             Some(sender)
         } else if self.repair.is_receiving_backlog(topic, self.cx) {
@@ -123,6 +127,17 @@ impl RepairHandler<'_> {
         let has_turn = sites::is_far(slot, self.members, self.cx)
             && sites::has_own_turn(slot, self.members, self.cx);
         self.repair_peer(has_turn.then_some(sender))
+    }
+
+    /// Returns the sender of any gap, if this node's site has not answered. A later event has just come from that sender.
+    fn sender_in_place_of_site(&mut self) -> Option<Peer> {
+        if !self.repair.contacts.is_site_silent() {
+            return None;
+        }
+        let log = &self.events.log;
+        let senders = log.overdue_senders(self.cx.gap_delay(), self.cx.now);
+        let turn = self.rng.next_u64().checked_rem(senders.len() as u64)?;
+        self.repair_peer(live_sender(&senders[turn as usize], self.members))
     }
 
     fn random_neighbour(&mut self) -> Option<Peer> {

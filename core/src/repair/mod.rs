@@ -20,10 +20,12 @@
 //! - `steps`: comparing checksums, and answering peers
 //! - `gaps`: asking for gaps, and giving them up
 //! - `peers`: whom to ask
+//! - `contacts`: whom to turn to when most members are out of reach
 //! - `topics`: the data sets that are compared
 //! - `fetch`: the transfers in flight, with their sizes and timeouts
 //! - `sites`: the members that may be behind a slow link
 
+mod contacts;
 mod fetch;
 mod gaps;
 mod peers;
@@ -37,6 +39,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::contacts::Contacts;
 pub(crate) use self::fetch::RequestKind;
 use self::fetch::{Fetches, MAX_FETCHES, MIN_BUDGET, SILENCE_PROBES};
 pub(crate) use self::steps::RepairHandler;
@@ -129,6 +132,7 @@ pub(crate) struct Applied {
 pub(crate) struct Repair {
     /// The checksums that precede the ping, indirect ping or ack in the packet being read.
     pub(crate) received: Option<Checksums>,
+    contacts: Contacts,
     agreed_until: Instant,
     /// When this node last paid for a request whose gaps had all timed out.
     asked_at: Instant,
@@ -139,6 +143,13 @@ pub(crate) struct Repair {
 }
 
 impl Repair {
+    /// Keeps the checksums of a packet for the message that follows them.
+    #[inline]
+    pub(crate) fn on_checksums(&mut self, theirs: Checksums, from: SocketAddr, cx: &Cx) {
+        self.received = Some(theirs);
+        self.contacts.on_checksums(from, cx);
+    }
+
     /// Returns the checksums to send with a probe: zero for topics that are backing off, or receiving a backlog.
     #[inline]
     pub(crate) fn advertise(&self, mut own: Checksums, cx: &Cx) -> Checksums {
@@ -290,7 +301,10 @@ impl Repair {
         cx: &Cx,
     ) -> bool {
         let ended = self.fetches.on_delta(topic, peer);
-        self.on_attempt(topic, cx);
+        // The answer to a request for gaps says nothing about what else is missing.
+        if ended.is_none_or(|it| it.kind != RequestKind::Gaps) {
+            self.on_attempt(topic, cx);
+        }
         let has_more = delta.is_truncated || ended.is_some_and(|it| it.may_have_more(delta.bytes));
         // Without a fetch, this is the late answer to a request that has been sent to another peer.
         let is_overtaken = ended.is_none_or(|it| it.is_overtaken);

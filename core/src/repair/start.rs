@@ -31,31 +31,41 @@ impl RepairHandler<'_> {
             return;
         };
         for topic in topics {
-            self.offer(topic, |members| members.get(slot));
             // On a full link, checksums differ because broadcasts are queued, and repairs would add to that.
-            if round_trip <= self.cx.params.probe_timeout && self.needs_repair(topic) {
-                // Neighbours do not pass member updates on, so turns alone would leave most of a site waiting for those.
-                let has_turn = |it: &&Record| topic == Topic::Members || self.has_turn(it);
-                let peer = self.repair_peer(self.members.get(slot).filter(has_turn));
-                self.ask(topic, peer);
-            }
+            let is_prompt = round_trip <= self.cx.params.probe_timeout;
+            self.on_difference(topic, |members| members.get(slot), is_prompt);
         }
     }
 
-    /// Offers a peer the repair of a topic that differs, by sending it a summary.
+    /// Offers a peer the repair of a topic that differs, by sending it a summary, and asks for one if that is overdue.
     ///
-    /// If it is not the turn of a far member, this node may ask its own site instead. Most of its probes can be with such members.
-    pub(crate) fn offer(&mut self, topic: Topic, peer: impl Fn(&Members) -> Option<&Record>) {
+    /// If it is not the turn of a far member, this node asks its own site instead, for as long as that answers. Most of its
+    /// probes can be with such members.
+    pub(crate) fn on_difference(
+        &mut self,
+        topic: Topic,
+        peer: impl Fn(&Members) -> Option<&Record>,
+        may_ask: bool,
+    ) {
         let Some(member) = peer(self.members) else {
             return;
         };
-        if self.has_turn(member) {
-            if let Some(peer) = self.repair_peer(Some(member))
-                && self.pay(&peer, Priority::Speculative)
-            {
-                self.send_summary(&peer, topic, Delivery::Once);
-            }
-        } else if topic != Topic::Members && self.needs_repair(topic) {
+        let has_turn = self.has_turn(member);
+        let peer = self.repair_peer(Some(member));
+        if has_turn
+            && let Some(peer) = &peer
+            && self.pay(peer, Priority::Speculative)
+        {
+            self.send_summary(peer, topic, Delivery::Once);
+        }
+        if !self.needs_repair(topic) {
+            return;
+        }
+        // Neighbours do not pass member updates on, so turns alone would leave most of a site waiting for those.
+        let is_best = has_turn || topic == Topic::Members || self.repair.contacts.is_site_silent();
+        if is_best && may_ask {
+            self.ask(topic, peer);
+        } else if !has_turn && topic != Topic::Members {
             let peer = self.random_near_peer();
             self.ask(topic, peer);
         }
@@ -72,6 +82,7 @@ impl RepairHandler<'_> {
             return;
         }
         self.repair.on_attempt(topic, self.cx);
+        self.repair.contacts.on_request(&peer, self.cx);
         self.send_repair(&peer, topic, RepairStep::Continue, &[], Delivery::Once);
     }
 

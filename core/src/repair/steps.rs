@@ -150,6 +150,7 @@ impl RepairHandler<'_> {
             self.cx.counters.dropped_unknown_member += 1;
             return None;
         };
+        self.repair.contacts.on_message(&peer, self.cx);
         match step {
             RepairStep::Continue => self.send_summary(&peer, topic, Delivery::Reliable),
             RepairStep::Summary => self.on_summary(&peer, topic, body),

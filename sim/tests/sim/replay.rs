@@ -134,7 +134,7 @@ fn an_encrypted_node_replays_with_its_keys_and_they_are_not_in_the_journal() {
         let secrets = [key.as_bytes().to_vec(), key.to_base64().as_bytes().to_vec()];
         for secret in secrets {
             // Not even a part of it.
-            for part in secret.chunks_exact(8) {
+            for part in secret.as_chunks::<8>().0 {
                 assert!(!journal.windows(part.len()).any(|bytes| bytes == part));
             }
         }

@@ -77,8 +77,8 @@ fn admitted_nodes_are_members_at_once_even_when_clusters_merge() {
     cluster.run(5 * SECOND);
     cluster.join_through(0, 3..4);
     cluster.run(5 * SECOND);
-    for n in 0..4 {
-        assert_eq!(cluster.nodes[n].alive_count(), 4, "node-{n}");
+    for (n, node) in cluster.nodes[..4].iter().enumerate() {
+        assert_eq!(node.alive_count(), 4, "node-{n}");
     }
 }
 

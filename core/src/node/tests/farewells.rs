@@ -52,8 +52,8 @@ fn a_departure_outbids_an_announcement_of_an_earlier_run() {
         }
         cluster.run(10 * SECOND);
         assert_eq!(cluster.completions(), [(0, true)]);
-        for n in 1..3 {
-            let member = cluster.nodes[n].member("node-0").unwrap();
+        for node in &cluster.nodes[1..3] {
+            let member = node.member("node-0").unwrap();
             assert_eq!((member.status(), member.incarnation()), (Status::Left, 10));
         }
     }
@@ -77,8 +77,8 @@ fn a_departure_outbids_an_earlier_run_of_which_only_its_receivers_know() {
     cluster.nodes[0].leave(cluster.now).unwrap();
     cluster.run(3 * SECOND);
     assert_eq!(cluster.completions(), [(0, true)]);
-    for n in 1..3 {
-        let member = cluster.nodes[n].member("node-0").unwrap();
+    for node in &cluster.nodes[1..3] {
+        let member = node.member("node-0").unwrap();
         assert_eq!((member.status(), member.incarnation()), (Status::Left, 10));
     }
 }

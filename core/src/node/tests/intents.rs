@@ -137,12 +137,12 @@ fn a_failed_member_has_left_if_a_legacy_peer_says_so_with_the_known_time() {
 #[test]
 fn a_join_intent_reaches_every_member_with_its_time() {
     let cluster = Cluster::joined(3, Config::lan());
-    for n in 0..3 {
+    for node in &cluster.nodes[..3] {
         for member in 1..3 {
-            let member = cluster.nodes[n].member(&name(member)).expect("known");
+            let member = node.member(&name(member)).expect("known");
             assert!(member.intent() > Intent::NONE && !member.intent().is_leave());
         }
-        assert!(cluster.nodes[n].member_time() > LamportTime::new(1));
+        assert!(node.member_time() > LamportTime::new(1));
     }
 }
 

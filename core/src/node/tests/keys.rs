@@ -359,9 +359,9 @@ fn s_14_the_claimant_that_loses_the_vote_stops() {
     cluster.nodes[4].join(&[addr(0)], now).expect("accepted");
     cluster.run(30 * SECOND);
     assert!(cluster.nodes[4].is_stopped());
-    for n in 0..4 {
-        assert!(!cluster.nodes[n].is_stopped(), "node-{n} goes on");
-        assert_eq!(cluster.nodes[n].alive_count(), 4);
+    for (n, node) in cluster.nodes[..4].iter().enumerate() {
+        assert!(!node.is_stopped(), "node-{n} goes on");
+        assert_eq!(node.alive_count(), 4);
     }
     let verdict = cluster.events.iter().find_map(|(n, event)| match event {
         Event::NameVote {
@@ -515,10 +515,10 @@ fn nodes_that_change_their_primary_key_at_different_times_stop_using_the_old_one
         cluster.nodes[n].set_keyring(ring(keys), cluster.now);
         cluster.run(5 * SECOND);
     }
-    for n in 0..2 {
-        assert_eq!(cluster.nodes[n].transport.envelope.key_for(addr(1 - n)), 0);
-        assert_eq!(cluster.nodes[n].counters().failed_probes, 0);
-        assert_eq!(cluster.nodes[n].counters().dropped_stale_acks, 0);
+    for (n, node) in cluster.nodes[..2].iter().enumerate() {
+        assert_eq!(node.transport.envelope.key_for(addr(1 - n)), 0);
+        assert_eq!(node.counters().failed_probes, 0);
+        assert_eq!(node.counters().dropped_stale_acks, 0);
     }
 }
 

@@ -288,12 +288,8 @@ fn a_cluster_changes_its_wire_format_one_node_at_a_time() {
                 .join(&[addr((n + 1) % 4)], now)
                 .expect("a join");
             cluster.run(15 * SECOND);
-            for at in 0..4 {
-                assert_eq!(
-                    cluster.nodes[at].alive_count(),
-                    4,
-                    "at node-{at} after node-{n}"
-                );
+            for (at, node) in cluster.nodes[..4].iter().enumerate() {
+                assert_eq!(node.alive_count(), 4, "at node-{at} after node-{n}");
             }
             cluster.events.clear();
             let now = cluster.now;
@@ -411,12 +407,10 @@ fn s_40_replayed_old_packets_change_nothing() {
     let mut cluster = Cluster::of(&KINDS);
     cluster.record = true;
     let now = cluster.now;
-    for n in 0..KINDS.len() {
-        cluster.nodes[n]
-            .user_event("old", &[n as u8], false, now)
+    for (n, node) in cluster.nodes[..KINDS.len()].iter_mut().enumerate() {
+        node.user_event("old", &[n as u8], false, now)
             .expect("an event");
-        cluster.nodes[n]
-            .set_tags(&tags(&[("run", "old")]), now)
+        node.set_tags(&tags(&[("run", "old")]), now)
             .expect("the tags fit");
     }
     cluster.nodes[5].leave(now).expect("a leave");
@@ -427,9 +421,8 @@ fn s_40_replayed_old_packets_change_nothing() {
     let now = cluster.now;
     cluster.nodes[5] = node(5, config(KINDS[5]), 2, now);
     cluster.nodes[5].join(&[addr(0)], now).expect("a join");
-    for n in 0..5 {
-        cluster.nodes[n]
-            .set_tags(&tags(&[("run", "new")]), now)
+    for node in &mut cluster.nodes[..5] {
+        node.set_tags(&tags(&[("run", "new")]), now)
             .expect("the tags fit");
     }
     cluster.run(3_600 * SECOND);
@@ -478,9 +471,9 @@ fn s_46_members_of_other_versions_cause_no_push_pull_loop() {
             .sum()
     };
     let (before, now) = (syncs(&cluster), cluster.now);
-    for n in 0..KINDS.len() {
-        cluster.nodes[n].handle_datagram(addr(1), &unknown, now);
-        assert_eq!(cluster.nodes[n].counters().skipped_unknown, 2);
+    for node in &mut cluster.nodes[..KINDS.len()] {
+        node.handle_datagram(addr(1), &unknown, now);
+        assert_eq!(node.counters().skipped_unknown, 2);
     }
     cluster.run(300 * SECOND);
     let started = syncs(&cluster) - before;

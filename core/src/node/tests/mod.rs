@@ -214,12 +214,8 @@ impl Cluster {
                 .expect("join is accepted");
         }
         cluster.run(Duration::from_secs(10));
-        for n in 0..count {
-            assert_eq!(
-                cluster.nodes[n].alive_count(),
-                count,
-                "node-{n} knows all members"
-            );
+        for (n, node) in cluster.nodes[..count].iter().enumerate() {
+            assert_eq!(node.alive_count(), count, "node-{n} knows all members");
         }
         cluster.events.clear();
         cluster.outcomes.clear();

@@ -263,8 +263,8 @@ fn a_member_whose_datagrams_are_lost_on_one_link_is_vouched_for_by_helpers() {
     cluster.deaf.insert((0, 3));
     cluster.deaf.insert((3, 0));
     cluster.run(60 * SECOND);
-    for n in 0..4 {
-        assert_eq!(cluster.nodes[n].alive_count(), 4, "at node-{n}");
+    for (n, node) in cluster.nodes[..4].iter().enumerate() {
+        assert_eq!(node.alive_count(), 4, "at node-{n}");
     }
     assert!(cluster.nodes[0].counters().probes_saved_by_helpers > 0);
     assert!(cluster.kinds(0, 3).is_empty());
@@ -379,21 +379,13 @@ fn both_sides_of_a_partition_reunite_after_marking_each_other_failed() {
         cluster.deaf.extend([(a, b), (b, a)]);
     }
     cluster.run(120 * SECOND);
-    for n in 0..4 {
-        assert_eq!(
-            cluster.nodes[n].alive_count(),
-            2,
-            "node-{n} sees its own side"
-        );
+    for (n, node) in cluster.nodes[..4].iter().enumerate() {
+        assert_eq!(node.alive_count(), 2, "node-{n} sees its own side");
     }
     cluster.deaf.clear();
     cluster.run(1300 * SECOND);
-    for n in 0..4 {
-        assert_eq!(
-            cluster.nodes[n].alive_count(),
-            4,
-            "node-{n} sees both sides"
-        );
+    for (n, node) in cluster.nodes[..4].iter().enumerate() {
+        assert_eq!(node.alive_count(), 4, "node-{n} sees both sides");
     }
 }
 

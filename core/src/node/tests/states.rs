@@ -161,9 +161,9 @@ fn a_restored_value_is_no_newer_than_it_was() {
     restored.expect("there is room");
     cluster.nodes[1].join(&[addr(0)], now).expect("accepted");
     cluster.run(10 * SECOND);
-    for at in 0..3 {
+    for node in &cluster.nodes[..3] {
         let version = |of: usize| {
-            let state = cluster.nodes[at].state(&name(of)).expect("it has one");
+            let state = node.state(&name(of)).expect("it has one");
             state.value("max").expect("it is set").version()
         };
         assert!(version(1) < version(2));

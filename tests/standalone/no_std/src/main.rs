@@ -42,7 +42,7 @@ unsafe impl GlobalAlloc for Bump {
         let mut start = 0;
         let claimed = self
             .used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
                 let free = memory.addr().checked_add(used)?;
                 start = free.checked_next_multiple_of(layout.align())? - memory.addr();
                 start
