@@ -136,7 +136,6 @@ impl Node {
                 sent(self.pack(|it| it.packet(to, buf, Message::Refused(Nack { seq }))))
             }
             Output::Verify { seq, suspect } => {
-                let dials = self.members.try_to_dial(suspect, &mut self.cx);
                 let member = &self.members.get(suspect)?.profile;
                 let now = self.cx.now;
                 self.cx
@@ -145,7 +144,7 @@ impl Node {
                     .insert_new(seq, &member.name, member.addr, now);
                 let envelope = &self.transport.envelope;
                 envelope.offer_primary_key(seq, member, &mut self.cx);
-                if dials {
+                if self.members.try_to_dial(suspect, &mut self.cx) {
                     self.transport.streams.test_refusal(member, &mut self.cx);
                 }
                 // Every node verifies a crash, so only those that know of a partial partition search.

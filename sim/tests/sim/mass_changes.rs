@@ -159,3 +159,20 @@ fn most_reports_of_many_joins_are_sent_once() -> Result<(), Failure> {
     assert!(repeated < SEEDS.end * newcomers as u64 / 2, "{repeated}");
     Ok(())
 }
+
+/// The side has a few members of each region, so most of its probes and of its requests to its own site fail.
+#[test]
+fn a_minority_across_regions_mostly_delivers_its_events_within_ten_seconds() {
+    let trial = serf_sim::scenario::Trial::parse(
+        "lasts = '26s'
+        cluster = { nodes = 45, joined = true, region_tags = true }
+        network.regions.nodes = [15, 15, 15]
+        network.regions.distances = [['1ms', '33ms', '105ms'], ['33ms', '1ms', '8ms'], ['105ms', '8ms', '1ms']]
+        fault = [{ at = '3s', for = '23s', partition.side = '29%' }]
+        work = [{ from = '4s', until = '10s', every = '100ms', event.payload = 1 }]
+        expect = { pairs = true, pairs_within = '10s' }",
+    )
+    .unwrap();
+    let late = (0..12).filter(|&seed| !trial.run(seed).held()).count();
+    assert!(late <= 3, "an event was late in {late} of 12 seeds");
+}

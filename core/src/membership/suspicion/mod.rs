@@ -58,8 +58,6 @@ pub(crate) struct Suspicion {
     reported_dead: bool,
     /// Whether the member has answered this node since the suspicion began.
     has_answered: bool,
-    /// Whether the budget has had no room for a connection that could have ended the suspicion.
-    owes_dial: bool,
     /// When it has last refused a connection from this node.
     refused_at: Option<Instant>,
     verdict: VerdictState,
@@ -119,7 +117,6 @@ impl Suspicion {
             wake: now + early_round_delay(config),
             reported_dead: false,
             has_answered: false,
-            owes_dial: false,
             refused_at: None,
             verdict: VerdictState::Due(now + verdict_delay(config, scale)),
             sample_for: Vec::new(),

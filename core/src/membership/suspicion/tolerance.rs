@@ -151,29 +151,17 @@ impl Members {
     ///
     /// That is so if only a refused connection can end the suspicion now: before the last round, or if the member would get
     /// more time to refute. The link may then really be full, so this pays for the connection unless the failure is isolated.
-    pub(crate) fn try_to_dial(&mut self, slot: Slot, cx: &mut Cx) -> bool {
+    pub(crate) fn try_to_dial(&self, slot: Slot, cx: &mut Cx) -> bool {
         // Among many suspects no failure is isolated, and so many connections could fill a link.
         let Some(record) = self.table.get(slot).filter(|_| self.is_among_few(slot, cx)) else {
             return false;
         };
         let is_early = |it: &Suspicion| cx.now < it.last_round(&cx.params);
-        if self.suspicions.get(slot).is_some_and(is_early) {
-            return true;
-        }
-        if self.time_to_refute(slot, cx).is_zero() {
-            return false;
-        }
         let site = Site::at(record.profile.position);
         let cost = PACKETS_TO_DIAL * PACKET_COST;
-        let is_paid = self.is_isolated(slot, cx) || cx.try_spend(site, Priority::Evidence, cost);
-        self.suspicions.update(slot, |it| it.owes_dial = !is_paid);
-        is_paid
-    }
-
-    /// Returns `true` if [`try_to_dial`](Self::try_to_dial) would find room in the budget.
-    pub(super) fn can_afford_dial(&self, slot: Slot, cx: &Cx) -> bool {
-        let record = self.table.get(slot).filter(|_| self.is_among_few(slot, cx));
-        record.is_some_and(|it| cx.can_afford(Site::at(it.profile.position), Priority::Evidence))
+        self.suspicions.get(slot).is_some_and(is_early)
+            || !self.time_to_refute(slot, cx).is_zero()
+                && (self.is_isolated(slot, cx) || cx.try_spend(site, Priority::Evidence, cost))
     }
 
     /// Records that a member has refused a connection from this node.

@@ -152,10 +152,6 @@ impl Members {
                 Some((Stage::Silent { isolated }, until))
             }
             Stage::Silent { .. } if expired => None,
-            // A crashed member need not be waited for, and the budget can now pay for finding that out.
-            Stage::Deferred if suspicion.owes_dial && self.can_afford_dial(slot, cx) => {
-                Some(self.begin_round(slot, suspicion, cx))
-            }
             // The wait ends with a round of its own, because the member may have restarted since the last.
             Stage::Deferred => self
                 .defer(slot, suspicion, cx)
