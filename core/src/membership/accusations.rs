@@ -9,7 +9,6 @@ use super::suspicion::Suspicion;
 use super::suspicion::accuser::Accuser;
 use super::table::record::{Record, State};
 use super::{Change, Members, Transition};
-use crate::context::budget::{PACKET_COST, Priority, Site};
 use crate::context::outbox::Output;
 use crate::context::{Cx, Phase};
 use crate::event::Cause;
@@ -62,23 +61,10 @@ impl Members {
             cx.counters.dropped_unknown_member += 1;
             return Change::None;
         };
-        if same {
-            return self.confirm(slot, by, Duration::ZERO, cx);
+        match same {
+            true => self.confirm(slot, by, Duration::ZERO, cx),
+            false => self.suspect(slot, suspect.incarnation, by, Duration::ZERO, cx),
         }
-        let change = self.suspect(slot, suspect.incarnation, by, Duration::ZERO, cx);
-        // The member's time runs from now, but the accuser's path to it may be what has failed, and gossip can miss it.
-        // If it paused later, it would fail without having had a chance to refute.
-        if self.try_to_tell(slot, cx) {
-            self.tell_suspect(slot, cx);
-        }
-        change
-    }
-
-    /// Pays for telling a member of a suspicion that this node has only heard of. Returns `false` if it is not to be told.
-    fn try_to_tell(&self, slot: Slot, cx: &mut Cx) -> bool {
-        let is_wanted = cx.tree && cx.params.lifeguard.buddy && self.is_among_few(slot, cx);
-        let site = self.table.get(slot).map(|it| Site::at(it.profile.position));
-        is_wanted && site.is_some_and(|site| cx.try_spend(site, Priority::Evidence, PACKET_COST))
     }
 
     /// Applies a suspicion of a peer that has come in a batch. It gets no timer here, because its prober

@@ -205,8 +205,7 @@ impl Node {
         let mut members_differ = false;
         for topic in topics {
             members_differ |= topic == Topic::Members;
-            self.repair_handler()
-                .on_difference(topic, &peer, topic != Topic::Members);
+            self.repair_handler().on_difference(topic, &peer, None);
         }
         members_differ
     }

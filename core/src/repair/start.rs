@@ -31,26 +31,25 @@ impl RepairHandler<'_> {
             return;
         };
         for topic in topics {
-            // On a full link, checksums differ because broadcasts are queued, and repairs would add to that.
-            let is_prompt = round_trip <= self.cx.params.probe_timeout;
-            self.on_difference(topic, |members| members.get(slot), is_prompt);
+            self.on_difference(topic, |members| members.get(slot), Some(round_trip));
         }
     }
 
     /// Offers a peer the repair of a topic that differs, by sending it a summary, and asks for one if that is overdue.
     ///
-    /// If it is not the turn of a far member, this node asks its own site instead, for as long as that answers. Most of its
-    /// probes can be with such members.
+    /// `round_trip` is known if the checksums have come on the ack of a probe. If a far member is not to be asked, this node asks
+    /// its own site instead. Most of its probes can be with such members.
     pub(crate) fn on_difference(
         &mut self,
         topic: Topic,
         peer: impl Fn(&Members) -> Option<&Record>,
-        may_ask: bool,
+        round_trip: Option<Duration>,
     ) {
         let Some(member) = peer(self.members) else {
             return;
         };
-        let has_turn = self.has_turn(member);
+        let far = self.far_slot(member);
+        let has_turn = far.is_none_or(|far| sites::has_turn(far, self.members, self.cx));
         let peer = self.repair_peer(Some(member));
         if has_turn
             && let Some(peer) = &peer
@@ -61,9 +60,16 @@ impl RepairHandler<'_> {
         if !self.needs_repair(topic) {
             return;
         }
-        // Neighbours do not pass member updates on, so turns alone would leave most of a site waiting for those.
-        let is_best = has_turn || topic == Topic::Members || self.repair.contacts.is_site_silent();
-        if is_best && may_ask {
+        let is_site_silent = self.repair.contacts.is_site_silent();
+        let may_ask = match round_trip {
+            // On a full link, checksums differ because broadcasts are queued, and repairs would add to that.
+            Some(it) if it > self.cx.params.probe_timeout => false,
+            // Neighbours do not pass member updates on, so turns alone would leave most of a site waiting for those.
+            Some(_) => has_turn || is_site_silent || topic == Topic::Members,
+            // The packet of a far member may have waited in a queue, so that member is the last resort.
+            None => topic != Topic::Members && (far.is_none() || is_site_silent),
+        };
+        if may_ask {
             self.ask(topic, peer);
         } else if !has_turn && topic != Topic::Members {
             let peer = self.random_near_peer();
@@ -119,10 +125,10 @@ impl RepairHandler<'_> {
             .try_spend(Site::at(peer.position), priority, COST_OF_REPAIR)
     }
 
+    /// Returns the slot of a member if that is in another site.
     #[cold]
-    fn has_turn(&self, member: &Record) -> bool {
+    fn far_slot(&self, member: &Record) -> Option<Slot> {
         let slot = self.members.table().find((&member.profile.name).into());
-        let far = slot.filter(|&slot| sites::is_far(slot, self.members, self.cx));
-        far.is_none_or(|far| sites::has_turn(far, self.members, self.cx))
+        slot.filter(|&slot| sites::is_far(slot, self.members, self.cx))
     }
 }

@@ -163,7 +163,7 @@ fn most_reports_of_many_joins_are_sent_once() -> Result<(), Failure> {
 /// The side has a few members of each region, so most of its probes and of its requests to its own site fail.
 #[test]
 fn a_minority_across_regions_mostly_delivers_its_events_within_ten_seconds() {
-    let trial = serf_sim::scenario::Trial::parse(
+    let trial = Trial::parse(
         "lasts = '26s'
         cluster = { nodes = 45, joined = true, region_tags = true }
         network.regions.nodes = [15, 15, 15]

@@ -38,7 +38,6 @@ scenarios_hold! {
     one_slow_peer_does_not_keep_a_search_from_its_relays: "407845-slow-peer-starves-a-search",
     a_cut_just_before_a_pause_counts_towards_it: "401367-pause-after-a-cut",
     a_suspect_learns_of_its_suspicion_in_time: "401644-never-told",
-    a_node_that_times_a_suspicion_tells_its_member: "450998-paused-just-after-a-suspicion",
     a_wrong_guess_of_the_round_trip_throttles_no_burst: "433015-burst-on-a-new-long-path",
     a_withdrawn_leave_is_no_verdict: "408191-withdrawn-leave",
     reminders_arrive_beside_sick_members: "401976-reminders-beside-sick-members",

@@ -52,7 +52,7 @@ impl Members {
 
     /// Returns `true` if a suspect is one of so few that each can be verified by itself. Members that flap do not count
     /// against one that does not.
-    pub(in crate::membership) fn is_among_few(&self, slot: Slot, cx: &Cx) -> bool {
+    pub(super) fn is_among_few(&self, slot: Slot, cx: &Cx) -> bool {
         self.table.count(State::Suspect) <= FEW_SUSPECTS
             || !self.has_more_steady_suspects(FEW_SUSPECTS) && !self.may_flap(slot, cx)
     }

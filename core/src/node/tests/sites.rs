@@ -48,7 +48,7 @@ fn a_node_that_meets_only_far_members_asks_its_own_side_for_a_repair() {
     }
     for slot in FAR {
         node.repair_handler()
-            .on_difference(Topic::Events, |members| members.get(slot), false);
+            .on_difference(Topic::Events, |members| members.get(slot), None);
     }
     let is_asked = |slot: &Slot| {
         let peer = &node.members.get(*slot).expect("it has joined").profile;
