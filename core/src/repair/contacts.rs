@@ -12,17 +12,20 @@ use super::RepairHandler;
 use crate::context::Cx;
 use crate::context::budget::Site;
 use crate::context::outbox::Output;
-use crate::context::peer::Peer;
+use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
 use crate::time::Instant;
 use crate::transport::UNAWAITED_SEQ;
+
+/// Probe intervals for which an unanswered request keeps a node from relying on its site.
+const DOUBT_PROBES: u32 = 10;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Contacts {
     /// The sender of the latest checksums, and when those came or it was pinged for new ones.
     latest: Option<(SocketAddr, Instant)>,
-    /// Whether a request to this site has had no answer yet.
-    awaits_site: bool,
+    /// A member of this node's site that has been asked and has not answered, and when it was asked.
+    unanswered: Option<(PeerId, Instant)>,
 }
 
 impl Contacts {
@@ -33,17 +36,22 @@ impl Contacts {
 
     /// Notes that this node has asked a peer for a summary or for its gaps.
     pub(super) fn on_request(&mut self, to: &Peer, cx: &Cx) {
-        self.awaits_site |= Site::at(to.position) == cx.site;
+        if Site::at(to.position) == cx.site && !self.doubts_site(cx) {
+            self.unanswered = Some((to.id, cx.now));
+        }
     }
 
     /// Notes any message of repair.
-    pub(super) fn on_message(&mut self, from: &Peer, cx: &Cx) {
-        self.awaits_site &= Site::at(from.position) != cx.site;
+    pub(super) fn on_message(&mut self, from: &Peer) {
+        self.unanswered.take_if(|(asked, _)| *asked == from.id);
     }
 
-    /// Returns `true` if no message of repair has come from this node's site since it last asked a member there.
-    pub(super) const fn is_site_silent(&self) -> bool {
-        self.awaits_site
+    /// Returns `true` if a member of this node's site has lately left a request unanswered.
+    ///
+    /// The answers of other members do not end that, because the few that are left may all lack the same data.
+    pub(super) fn doubts_site(&self, cx: &Cx) -> bool {
+        let memory = cx.params.probe_interval * DOUBT_PROBES;
+        self.unanswered.is_some_and(|(_, at)| cx.now < at + memory)
     }
 }
 

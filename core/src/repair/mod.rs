@@ -83,6 +83,8 @@ struct Schedule {
     backlog_at: Option<Instant>,
     /// When a repair last ended, or this node asked for one.
     attempted_at: Instant,
+    /// The peer that was last asked for a summary, until that arrives.
+    asked: Option<SocketAddr>,
     /// Fruitless repairs of the current difference.
     fruitless: u8,
     /// The checksums of the last difference: this node's, the peer's, and that of the members.
@@ -227,16 +229,19 @@ impl Repair {
 
     /// Returns true if a peer's summary may be answered with a request.
     pub(crate) fn may_request(
-        &self,
+        &mut self,
         topic: Topic,
         peer: SocketAddr,
         is_neighbour: impl FnOnce() -> bool,
         cx: &Cx,
     ) -> bool {
+        let schedule = &mut self.topics[topic as usize];
+        // A backoff that has begun since this node asked is about some other peer, which may only have been behind.
+        let was_asked = schedule.asked.take_if(|asked| *asked == peer).is_some();
+        let is_paused = schedule.backoff.is_active(cx) && !was_asked;
         if self.fetches.awaits_summary(topic, peer) {
             return true;
         }
-        let is_paused = self.topics[topic as usize].backoff.is_active(cx);
         if !self.fetches.blocks(topic, peer, cx)
             && !is_paused
             && !self.is_receiving_backlog(topic, cx)

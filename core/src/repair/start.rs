@@ -60,14 +60,14 @@ impl RepairHandler<'_> {
         if !self.needs_repair(topic) {
             return;
         }
-        let is_site_silent = self.repair.contacts.is_site_silent();
+        let doubts_site = self.repair.contacts.doubts_site(self.cx);
         let may_ask = match round_trip {
             // On a full link, checksums differ because broadcasts are queued, and repairs would add to that.
             Some(it) if it > self.cx.params.probe_timeout => false,
             // Neighbours do not pass member updates on, so turns alone would leave most of a site waiting for those.
-            Some(_) => has_turn || is_site_silent || topic == Topic::Members,
+            Some(_) => has_turn || doubts_site || topic == Topic::Members,
             // The packet of a far member may have waited in a queue, so that member is the last resort.
-            None => topic != Topic::Members && (far.is_none() || is_site_silent),
+            None => topic != Topic::Members && (far.is_none() || doubts_site),
         };
         if may_ask {
             self.ask(topic, peer);

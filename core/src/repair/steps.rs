@@ -150,7 +150,7 @@ impl RepairHandler<'_> {
             self.cx.counters.dropped_unknown_member += 1;
             return None;
         };
-        self.repair.contacts.on_message(&peer, self.cx);
+        self.repair.contacts.on_message(&peer);
         match step {
             RepairStep::Continue => self.send_summary(&peer, topic, Delivery::Reliable),
             RepairStep::Summary => self.on_summary(&peer, topic, body),
@@ -330,6 +330,9 @@ impl RepairHandler<'_> {
             body,
         };
         self.repair.on_sent(body.len(), self.cx);
+        if matches!(step, RepairStep::Continue) {
+            self.repair.topics[topic as usize].asked = Some(to.dest.addr);
+        }
         let payload = Payload::Repair(message);
         match delivery {
             Delivery::Once => self.broadcast.send_once(to, &payload, self.cx),
