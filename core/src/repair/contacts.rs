@@ -8,9 +8,8 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::RepairHandler;
+use super::{RepairHandler, sites};
 use crate::context::Cx;
-use crate::context::budget::Site;
 use crate::context::outbox::Output;
 use crate::context::peer::{Peer, PeerId};
 use crate::context::timers::Timer;
@@ -34,13 +33,6 @@ impl Contacts {
         self.latest = Some((from, cx.now));
     }
 
-    /// Notes that this node has asked a peer for a summary or for its gaps.
-    pub(super) fn on_request(&mut self, to: &Peer, cx: &Cx) {
-        if Site::at(to.position) == cx.site && !self.doubts_site(cx) {
-            self.unanswered = Some((to.id, cx.now));
-        }
-    }
-
     /// Notes any message of repair.
     pub(super) fn on_message(&mut self, from: &Peer) {
         self.unanswered.take_if(|(asked, _)| *asked == from.id);
@@ -56,6 +48,16 @@ impl Contacts {
 }
 
 impl RepairHandler<'_> {
+    /// Notes that this node has asked a peer for a summary or for its gaps.
+    pub(super) fn await_answer(&mut self, from: &Peer) {
+        if !self.repair.contacts.doubts_site(self.cx)
+            && let Some((slot, _)) = self.members.live_at(from.dest.addr)
+            && !sites::is_far(slot, self.members, self.cx)
+        {
+            self.repair.contacts.unanswered = Some((from.id, self.cx.now));
+        }
+    }
+
     /// Pings the sender of the latest checksums for new ones, if none have come for a probe interval.
     ///
     /// This begins when a probe times out, and goes on while poor local health makes probes rarer. It never sends more

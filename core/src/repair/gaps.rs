@@ -46,7 +46,7 @@ impl RepairHandler<'_> {
                 && let Some(peer) = self.peer_for_gaps(topic)
                 && self.pay_for_gaps(&peer, topic, gaps.len())
             {
-                self.repair.contacts.on_request(&peer, self.cx);
+                self.await_answer(&peer);
                 self.send_request(&peer, topic, Request::listing(gaps), 0, Delivery::Once);
             }
         }

@@ -88,7 +88,7 @@ impl RepairHandler<'_> {
             return;
         }
         self.repair.on_attempt(topic, self.cx);
-        self.repair.contacts.on_request(&peer, self.cx);
+        self.await_answer(&peer);
         self.send_repair(&peer, topic, RepairStep::Continue, &[], Delivery::Once);
     }
 

@@ -38,8 +38,8 @@ fn a_backlog_crosses_a_slow_link_about_once_and_fails_no_member() -> Result<(), 
 }
 
 #[test]
-fn the_last_piece_of_a_backlog_does_not_wait_for_a_checksum() -> Result<(), Failure> {
-    for seed in 0..3 {
+fn no_piece_of_a_backlog_waits_for_a_checksum() -> Result<(), Failure> {
+    for seed in 0..8 {
         let healing = two_sites().measure_healing(Backlog::Keys, 500, 1_250_000, seed)?;
         // A node advertises no checksum for three seconds after a piece.
         assert!(healing.backlog.is_some_and(|it| it < 3.0), "{healing:?}");

@@ -174,5 +174,5 @@ fn a_minority_across_regions_mostly_delivers_its_events_within_ten_seconds() {
     )
     .unwrap();
     let late = (0..12).filter(|&seed| !trial.run(seed).held()).count();
-    assert!(late <= 3, "an event was late in {late} of 12 seeds");
+    assert!(late <= 1, "an event was late in {late} of 12 seeds");
 }

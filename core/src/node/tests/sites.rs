@@ -2,13 +2,13 @@
 
 use super::*;
 use crate::member::Slot;
-use crate::wire::message::Topic;
+use crate::wire::message::{RepairMessage, RepairStep, Topic};
 
 /// The members on the other side.
 const FAR: Range<Slot> = 28..40;
 
 /// Returns the far members to which a node sends anything after their acks have shown that a topic differs.
-fn contacted_after(round_trip: Duration, topic: Topic) -> usize {
+fn contacted_after(round_trip: Duration, topic: Topic, does_own_side_answer: bool) -> usize {
     let mut cluster = Cluster::joined(40, Config::lan());
     cluster.run(2 * SECOND);
     let node = &mut cluster.nodes[0];
@@ -24,6 +24,22 @@ fn contacted_after(round_trip: Duration, topic: Topic) -> usize {
         node.cx.now = node.cx.now + 2 * SECOND;
         node.repair_handler()
             .on_probe_ack(theirs, *slot, round_trip);
+        for near in (1..FAR.start).filter(|_| does_own_side_answer) {
+            let name = node
+                .members
+                .get(near)
+                .expect("it has joined")
+                .profile
+                .name
+                .clone();
+            let empty_summary = RepairMessage {
+                from: (&name).into(),
+                topic,
+                step: RepairStep::Summary,
+                body: &[],
+            };
+            node.repair_handler().on_message(&empty_summary);
+        }
         let peer = &node.members.get(*slot).expect("it has joined").profile;
         node.broadcast.is_sending(peer.id)
     };
@@ -33,7 +49,10 @@ fn contacted_after(round_trip: Duration, topic: Topic) -> usize {
 #[test]
 fn far_members_that_answer_late_take_turns_for_any_repair() {
     for topic in [Topic::Members, Topic::Events] {
-        assert!(contacted_after(SECOND, topic) < FAR.len() / 2, "{topic:?}");
+        assert!(
+            contacted_after(SECOND, topic, true) < FAR.len() / 2,
+            "{topic:?}"
+        );
     }
 }
 
@@ -59,6 +78,11 @@ fn a_node_that_meets_only_far_members_asks_its_own_side_for_a_repair() {
 
 #[test]
 fn a_far_member_that_answers_in_time_needs_no_turn_for_member_updates() {
-    assert_eq!(contacted_after(SECOND / 4, Topic::Members), FAR.len());
-    assert!(contacted_after(SECOND / 4, Topic::Events) < FAR.len() / 2);
+    assert_eq!(contacted_after(SECOND / 4, Topic::Members, true), FAR.len());
+    assert!(contacted_after(SECOND / 4, Topic::Events, true) < FAR.len() / 2);
+}
+
+#[test]
+fn a_node_whose_own_side_does_not_answer_needs_no_turn() {
+    assert!(contacted_after(SECOND / 4, Topic::Events, false) >= FAR.len() - 1);
 }
