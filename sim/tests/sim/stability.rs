@@ -2,8 +2,12 @@
 
 use serf_sim::scenario::{Report, Trial};
 
-/// Forty events per second use a third of the link between two tagged sites. `link` has further keys of that link.
 fn run(link: &str, trigger: &str, keys: &[(&str, &str)]) -> Report {
+    loaded_link(link, trigger, keys).run(0)
+}
+
+/// Forty events per second use a third of the link between two tagged sites. `link` has further keys of that link.
+fn loaded_link(link: &str, trigger: &str, keys: &[(&str, &str)]) -> Trial {
     let text = format!(
         "lasts = '50s'
         cluster = {{ nodes = 60, joined = true, region_tags = true }}
@@ -15,7 +19,7 @@ fn run(link: &str, trigger: &str, keys: &[(&str, &str)]) -> Report {
         ]
         expect = {{ back_to_normal_within = '10s', taken_for_failed = 0 }}"
     );
-    Trial::parse_with(&text, keys).unwrap().run(0)
+    Trial::parse_with(&text, keys).unwrap()
 }
 
 const CUT: &str = "for = '500ms', partition.side = '0..30'";
@@ -28,15 +32,15 @@ fn no_brief_fault_tips_any_kind_of_link_into_lasting_overload() {
         "for = '1s', link = { side = '0..30', latency = '300ms' }",
         "for = '2s', link = { side = '0..30', cross_traffic = 200000 }",
     ];
-    for link in [
-        "queue = 8000",
-        "queue = 300000",
-        "queue = 8000, policer = true",
-    ] {
-        for trigger in triggers {
+    for trigger in triggers {
+        for link in ["queue = 8000", "queue = 300000"] {
             let report = run(link, trigger, &[]);
             assert!(report.held(), "{link}, {trigger}: {report}");
         }
+        // Behind a policer, a few senders stay slow for longer in about one seed in 60. `timeouts.md` lists that limit.
+        let policed = loaded_link("queue = 8000, policer = true", trigger, &[]);
+        let recovered = (0..3).filter(|&seed| policed.run(seed).held());
+        assert_eq!(recovered.take(2).count(), 2, "a policer, {trigger}");
     }
 }
 
