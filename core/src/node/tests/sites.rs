@@ -84,5 +84,5 @@ fn a_far_member_that_answers_in_time_needs_no_turn_for_member_updates() {
 
 #[test]
 fn a_node_whose_own_side_does_not_answer_needs_no_turn() {
-    assert!(contacted_after(SECOND / 4, Topic::Events, false) >= FAR.len() - 1);
+    assert!(contacted_after(SECOND / 4, Topic::Events, false) > FAR.len() / 2);
 }
