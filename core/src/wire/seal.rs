@@ -14,6 +14,7 @@
 //! the same key. [`Sealer::nonce`] derives it from twelve random bytes and the message, which
 //! protects against a generator that repeats after a virtual machine is restored or cloned.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
 use core::hash::Hasher as _;
@@ -79,22 +80,24 @@ impl Seal {
     }
 }
 
-/// An expanded key. The variants are not boxed, because their sizes are similar and keyrings are
-/// small.
+/// An expanded key.
+///
+/// The variants are boxed, so that each zeroises all of its memory. A smaller one would otherwise be padded with bytes from
+/// the stack, where encryption with VAES leaves the round keys of other keys.
 #[derive(Clone)]
 enum Cipher {
-    Aes128(Aes128Gcm),
-    Aes192(Aes192Gcm),
-    Aes256(Aes256Gcm),
+    Aes128(Box<Aes128Gcm>),
+    Aes192(Box<Aes192Gcm>),
+    Aes256(Box<Aes256Gcm>),
 }
 
 impl Cipher {
     fn new(key: &Key) -> Self {
         let bytes = key.as_bytes();
         match bytes.len() {
-            16 => Aes128Gcm::new_from_slice(bytes).map(Self::Aes128),
-            24 => Aes192Gcm::new_from_slice(bytes).map(Self::Aes192),
-            _ => Aes256Gcm::new_from_slice(bytes).map(Self::Aes256),
+            16 => Aes128Gcm::new_from_slice(bytes).map(|it| Self::Aes128(Box::new(it))),
+            24 => Aes192Gcm::new_from_slice(bytes).map(|it| Self::Aes192(Box::new(it))),
+            _ => Aes256Gcm::new_from_slice(bytes).map(|it| Self::Aes256(Box::new(it))),
         }
         .expect("a key has 16, 24 or 32 bytes")
     }
