@@ -137,7 +137,7 @@ impl RepairHandler<'_> {
         let log = &self.events.log;
         let senders = log.overdue_senders(self.cx.gap_delay(), self.cx.now);
         let turn = self.rng.next_u64().checked_rem(senders.len() as u64)?;
-        self.repair_peer(live_sender(&senders[turn as usize], self.members))
+        self.repair_peer(live_sender(senders[turn as usize], self.members))
     }
 
     fn random_neighbour(&mut self) -> Option<Peer> {
