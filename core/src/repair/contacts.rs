@@ -21,7 +21,7 @@ const DOUBT_PROBES: u32 = 10;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Contacts {
-    /// The sender of the latest checksums, and when those came or it was pinged for new ones.
+    /// The sender of the latest checksums, and when those came. `None` once it has been pinged for new ones.
     latest: Option<(SocketAddr, Instant)>,
     /// A member of this node's site that has been asked and has not answered, and when it was asked.
     unanswered: Option<(PeerId, Instant)>,
@@ -60,27 +60,28 @@ impl RepairHandler<'_> {
 
     /// Pings the sender of the latest checksums for new ones, if none have come for a probe interval.
     ///
-    /// This begins when a probe times out, and goes on while poor local health makes probes rarer. It never sends more
-    /// than the probes of a healthy node.
+    /// This begins when a probe times out, and goes on while poor local health makes probes rarer. Each ping needs a
+    /// packet from its peer, so a node that is cut off sends only one.
     pub(crate) fn keep_comparing(&mut self) {
         let interval = self.cx.params.probe_interval;
-        let Some((addr, at)) = &mut self.repair.contacts.latest else {
+        let Some((addr, at)) = self.repair.contacts.latest else {
             return;
         };
-        if *at + interval <= self.cx.now {
-            *at = self.cx.now;
-            let Some((_, peer)) = self.members.live_at(*addr) else {
-                return;
-            };
-            self.cx.push(Output::Ping {
-                seq: UNAWAITED_SEQ,
-                target: peer.profile.name.clone(),
-                to: self.cx.dest(&peer.profile),
-                suspected: None,
-            });
+        let mut next = at + interval;
+        if next <= self.cx.now {
+            next = self.cx.now + interval;
+            self.repair.contacts.latest = None;
+            if let Some((_, peer)) = self.members.live_at(addr) {
+                self.cx.push(Output::Ping {
+                    seq: UNAWAITED_SEQ,
+                    target: peer.profile.name.clone(),
+                    to: self.cx.dest(&peer.profile),
+                    suspected: None,
+                });
+            }
         }
         if self.detector.health() > 0 {
-            self.cx.timers.set(Timer::Compare, *at + interval);
+            self.cx.timers.set(Timer::Compare, next);
         }
     }
 }
