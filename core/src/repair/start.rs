@@ -48,8 +48,7 @@ impl RepairHandler<'_> {
         let Some(member) = peer(self.members) else {
             return;
         };
-        let far = self.far_slot(member);
-        let has_turn = far.is_none_or(|far| sites::has_turn(far, self.members, self.cx));
+        let has_turn = self.has_turn(member);
         let peer = self.repair_peer(Some(member));
         if has_turn
             && let Some(peer) = &peer
@@ -66,8 +65,8 @@ impl RepairHandler<'_> {
             Some(it) if it > self.cx.params.probe_timeout => false,
             // Neighbours do not pass member updates on, so turns alone would leave most of a site waiting for those.
             Some(_) => has_turn || doubts_site || topic == Topic::Members,
-            // The packet of a far member may have waited in a queue, so that member is the last resort.
-            None => topic != Topic::Members && (far.is_none() || doubts_site),
+            // Any other packet may have waited in a queue, so its sender is the last resort.
+            None => doubts_site && topic != Topic::Members,
         };
         if may_ask {
             self.ask(topic, peer);
@@ -125,10 +124,10 @@ impl RepairHandler<'_> {
             .try_spend(Site::at(peer.position), priority, COST_OF_REPAIR)
     }
 
-    /// Returns the slot of a member if that is in another site.
     #[cold]
-    fn far_slot(&self, member: &Record) -> Option<Slot> {
+    fn has_turn(&self, member: &Record) -> bool {
         let slot = self.members.table().find((&member.profile.name).into());
-        slot.filter(|&slot| sites::is_far(slot, self.members, self.cx))
+        let far = slot.filter(|&slot| sites::is_far(slot, self.members, self.cx));
+        far.is_none_or(|far| sites::has_turn(far, self.members, self.cx))
     }
 }
