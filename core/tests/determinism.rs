@@ -172,4 +172,4 @@ fn a_recorded_run_repeats_action_by_action() {
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 
-const EXPECTED: u64 = 0xda54_0b62_4b60_f185;
+const EXPECTED: u64 = 0xab17_c358_acc1_2b01;

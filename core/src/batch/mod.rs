@@ -125,14 +125,10 @@ impl Batcher {
         }
     }
 
-    /// Has a large cluster begin the last round for a suspect that this node has timed. `health` is local health.
-    pub(crate) fn send_verdict(
-        &mut self,
-        verdict: Verdict,
-        health: u8,
-        members: &mut Members,
-        cx: &mut Cx,
-    ) {
+    /// Has a large cluster begin the last round for a suspect that this node has timed.
+    ///
+    /// This node may be the one in trouble. So it too waits until the verdict comes back, or else for Lifeguard's longer timeout.
+    pub(crate) fn send_verdict(&mut self, verdict: Verdict, members: &Members, cx: &mut Cx) {
         if !uses_batches(members, cx) || members.is_verifying(verdict.slot) {
             return;
         }
@@ -142,11 +138,6 @@ impl Batcher {
             Source::Local,
             cx,
         );
-        // A node in poor health may be the one in trouble. It waits until the verdict comes back, or else for
-        // Lifeguard's longer timeout.
-        if health == 0 {
-            members.verify(alloc::vec![verdict], Accuser::member(cx.me), cx);
-        }
     }
 
     /// Considers a member that has become live as a root.

@@ -156,14 +156,7 @@ impl<'a> Reading<'a> {
                     }
                     // A root starts a timer for each suspicion that it publishes, because the prober may send no
                     // verdict: it may stop, or run version 0.1.3.
-                    _ => {
-                        let change = members.on_suspect(&accusation(incarnation, accuser), cx);
-                        // The prober's path to the suspect may be what has failed, and the tree passes over suspects.
-                        if let Change::Suspected { slot, .. } = change {
-                            members.tell_suspect(slot, cx);
-                        }
-                        change
-                    }
+                    _ => members.on_suspect(&accusation(incarnation, accuser), cx),
                 }
             }
             (Update::Dead(incarnation, _), _) => {

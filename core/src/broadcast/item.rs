@@ -96,6 +96,14 @@ impl Item {
         Payload::decode(&self.payload).is_some_and(|it| it.is_batch())
     }
 
+    /// Returns true if checksums would reveal that a peer lacks this payload.
+    pub(super) fn can_be_repaired(&self) -> bool {
+        matches!(
+            Payload::decode(&self.payload),
+            Some(Payload::Event(..) | Payload::State(_) | Payload::ClusterKeys { .. })
+        )
+    }
+
     /// Returns true if this copy may be left to repair when the table of links is full.
     ///
     /// That is a bypass that covers few, distant members. Behind a partition there is one for every

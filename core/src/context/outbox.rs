@@ -36,6 +36,8 @@ pub(crate) enum Output {
     },
     /// Ping a suspect, and notify it of the suspicion.
     Verify { seq: u32, suspect: Slot },
+    /// Send a suspect its suspicion, in the name of its accuser.
+    Suspicion { suspect: Slot, by: Name },
     /// Ping a member, and notify it of this node's departure.
     Farewell { seq: u32, to: Arc<Profile> },
     /// Ask a helper to probe a member, or to `dial` it.

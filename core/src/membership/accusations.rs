@@ -2,8 +2,6 @@
 
 use core::time::Duration;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
-
 use super::apply::{MAX_ACCUSED_LEAP, leaps};
 use super::suspicion::Suspicion;
 use super::suspicion::accuser::Accuser;
@@ -13,16 +11,7 @@ use crate::context::outbox::Output;
 use crate::context::{Cx, Phase};
 use crate::event::Cause;
 use crate::member::{Name, Slot};
-use crate::transport::UNAWAITED_SEQ;
 use crate::wire::message::{Accusation, RawName};
-
-/// Returns how many of the nodes that receive a suspicion in a batch send it to its member, on average.
-///
-/// If the member is cut off from half of them, six all miss it once in 20 times, and 16 once in 3,000. A small cluster
-/// keeps to six, because more would be a large share of its traffic.
-fn messengers(members: u64) -> u64 {
-    (members / 16).clamp(6, 16)
-}
 
 /// A member that did not answer a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,14 +76,8 @@ impl Members {
         if !is_new || leaps(incarnation, record.incarnation, MAX_ACCUSED_LEAP, cx) {
             return Change::None;
         }
-        let draw = xxh3_64_with_seed(&incarnation.to_le_bytes(), cx.id() ^ record.profile.id);
         self.transition(slot, Transition::Suspect { incarnation }, cx);
-        // The member's time runs from now, but the tree passes over suspects, and the pings of the prober and the root can
-        // fail for the same reason as the probe. A member that paused later would fail without having had any chance to refute.
-        let members = self.table.live() as u64;
-        if draw % members < messengers(members) {
-            self.tell_suspect(slot, cx);
-        }
+        self.notify_suspect(slot, by, cx);
         Change::Suspected { slot, by }
     }
 
@@ -161,6 +144,7 @@ impl Members {
     ) -> Change {
         self.transition(slot, Transition::Suspect { incarnation }, cx);
         self.time_suspicion(slot, by, age, cx);
+        self.notify_suspect(slot, by, cx);
         Change::Suspected { slot, by }
     }
 
@@ -301,18 +285,6 @@ impl Members {
             Phase::Running => self.refute(claimed, accusation.incarnation, accuser, cx),
             Phase::Leaving => self.outbid_earlier_run(accusation.incarnation, cx),
             Phase::Stopped => Change::None,
-        }
-    }
-
-    /// Sends a suspect its suspicion, so that it can refute.
-    pub(crate) fn tell_suspect(&self, slot: Slot, cx: &mut Cx) {
-        if let Some(record) = self.table.get(slot) {
-            cx.push(Output::Ping {
-                seq: UNAWAITED_SEQ,
-                target: record.profile.name.clone(),
-                to: cx.dest(&record.profile),
-                suspected: Some(record.incarnation),
-            });
         }
     }
 

@@ -155,6 +155,9 @@ impl Node {
                         .write_verification(seq, suspect, buf)
                 }))
             }
+            Output::Suspicion { suspect, by } => {
+                sent(self.pack(|it| it.write_suspicion(suspect, &by, buf)))
+            }
             Output::Farewell { seq, to } => sent(self.pack(|it| it.write_farewell(seq, &to, buf))),
             Output::Announcement { member, to } => {
                 sent(self.pack(|it| it.write_announcement(member, to, buf)))

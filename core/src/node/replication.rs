@@ -77,10 +77,31 @@ impl Node {
         };
         let (own, theirs) = (self.own_region(), region_at(sender.profile.position));
         let region = region.unwrap_or(theirs);
-        if theirs == own {
-            self.cx.on_warning(region);
-        } else if region == own {
-            self.cx.on_warning(theirs);
+        let slow = match (theirs == own, region == own) {
+            (true, _) => region,
+            (false, true) => theirs,
+            (false, false) => return,
+        };
+        if slow == own && self.cx.needs_warning_of(own) {
+            self.warn_neighbours();
+        }
+        self.cx.on_warning(slow);
+    }
+
+    /// Passes a new warning of this node's own site along the ring.
+    ///
+    /// The tree does not know where the full link is, and loses whole ranges on both sides of it. Neighbours are usually on the same
+    /// side. Each node does this once for each warning, so it needs no budget.
+    fn warn_neighbours(&mut self) {
+        let name = self.cx.name.clone();
+        let warning = Payload::LagWarning {
+            from: (&name).into(),
+            millis: self.cx.delay_of_warning().as_millis() as u32,
+            seq: self.cx.take_seq(),
+            region: Some(self.own_region()),
+        };
+        for peer in self.broadcast.neighbours(|_| true, &self.members, &self.cx) {
+            self.broadcast.send_once(&peer, &warning, &mut self.cx);
         }
     }
 

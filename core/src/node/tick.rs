@@ -141,9 +141,8 @@ impl Node {
         while let Some(expiry) = self.members.expire_suspicion(&mut self.cx) {
             match expiry {
                 Expiry::Verdict(verdict) => {
-                    let health = self.detector.health();
                     self.batcher
-                        .send_verdict(verdict, health, &mut self.members, &mut self.cx);
+                        .send_verdict(verdict, &self.members, &mut self.cx);
                 }
                 Expiry::Failed(change, source, sampled) => {
                     self.changed(change, source);

@@ -1,4 +1,4 @@
-//! Writes indirect pings, gossip packets, and the datagrams of queries.
+//! Writes suspicions, indirect pings, gossip packets, and the datagrams of queries.
 
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -15,6 +15,24 @@ use crate::wire::message::{Checksums, IndirectPing, Message, RawName, Relay, Ser
 use crate::wire::{Wire, memberlist, native};
 
 impl Packer<'_> {
+    /// Writes the suspicion of a member to that member, unless it has refuted already.
+    pub(crate) fn write_suspicion(
+        &mut self,
+        suspect: Slot,
+        by: &Name,
+        buf: &mut Vec<u8>,
+    ) -> Option<SocketAddr> {
+        let record = self.members.get(suspect)?;
+        let to = self.cx.dest(&record.profile);
+        let suspicion = accusation(record, || by)?;
+        if !to.tree {
+            return self.lone_packet(to, buf, suspicion, false);
+        }
+        // Its address may have passed to a node of another cluster, which has a member of this name too.
+        let recipient = Some(Message::Recipient(to.id));
+        self.filled_packet(to, buf, None, recipient, &[Some(suspicion)], Fill::Not)
+    }
+
     /// Asks a helper to ping a member, or to `dial` it.
     #[expect(
         clippy::too_many_arguments,

@@ -117,8 +117,18 @@ impl Paths {
         matches!(self.routes.get(peer), Route::Relay(_))
     }
 
+    /// Returns `true` if packet loss explains a few timeouts better than a cut path does.
+    ///
+    /// A relay would lose packets too, and searches would take the budget that retransmissions need.
+    fn blames_loss(&self, cx: &Cx) -> bool {
+        cx.sees_heavy_loss() && !self.is_partitioned()
+    }
+
     /// Returns the consecutive timeouts of a link that start a search.
     fn timeouts_before_search(&self, peer: SocketAddr, site: Site, cx: &Cx) -> u8 {
+        if self.blames_loss(cx) {
+            return 2 * TIMEOUTS_BEFORE_SEARCH;
+        }
         // A silent peer is usually busy, and a search adds to its load. One timeout is enough only
         // if other paths are known to be cut, this one has not just worked, and the budget has
         // room.

@@ -287,10 +287,6 @@ impl Detector {
             self.await_late_ack(probe.slot, record.incarnation, probe.seq, is_in_doubt, cx);
             return None;
         }
-        // Gossip can miss a suspect. This ping waits in its socket if it has only paused.
-        if may_answer_soon && cx.tree && cx.params.lifeguard.buddy {
-            members.tell_suspect(probe.slot, cx);
-        }
         Some(Silent {
             slot: probe.slot,
             refused,

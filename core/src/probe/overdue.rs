@@ -97,8 +97,6 @@ impl Detector {
                 continue;
             }
             if overdue.pings >= PINGS {
-                // The tree may pass over a silent suspect. This ping waits in its socket if it has only paused.
-                members.tell_suspect(overdue.slot, cx);
                 if overdue.is_in_doubt && Site::at(record.profile.position) != cx.site {
                     self.begin_census(overdue.slot, members, cx);
                 }

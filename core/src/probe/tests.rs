@@ -142,15 +142,6 @@ fn a_small_cluster_waits_only_if_silent_helpers_point_to_the_network() {
 }
 
 #[test]
-fn a_prober_tells_its_new_suspect() {
-    let mut cx = Cx::alone(Config::lan());
-    let mut detector = Detector::new(&cx.params, [1; 32]);
-    assert!(is_suspected_with(3, &mut detector, &mut cx));
-    let last = core::iter::from_fn(|| cx.outbox.pop()).last();
-    assert!(matches!(last, Some(Output::Ping { suspected, .. }) if suspected == Some(1)));
-}
-
-#[test]
 fn a_census_waits_if_the_link_to_another_site_may_have_failed() {
     let wait_from = |own_site: Option<Site>| {
         let mut cx = Cx::alone(Config::lan());

@@ -133,17 +133,7 @@ impl Settlement<'_> {
             if self.is_partition {
                 continue;
             }
-            let (change, source) = accused.apply(self.source, members, cx);
-            // The minimum timeout runs from now, and the gossip after a partition has a backlog. A notice replaces this ping.
-            let can_tell = cx.tree && cx.params.lifeguard.buddy && !self.uses_batches;
-            if let Change::Suspected { slot, .. } = change
-                && accused.is_dead
-                && can_tell
-                && are_few(members.table().count(State::Suspect))
-            {
-                members.tell_suspect(slot, cx);
-            }
-            return Some((change, source));
+            return Some(accused.apply(self.source, members, cx));
         }
     }
 }

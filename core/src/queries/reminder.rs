@@ -18,7 +18,8 @@ use crate::context::outbox::Output;
 use crate::context::peer::Peer;
 use crate::context::query::QueuedQuery;
 use crate::context::timers::Timer;
-use crate::member::{Name, Profile};
+use crate::member::Profile;
+use crate::membership::table::record::State;
 use crate::time::Instant;
 use crate::wire::message::Payload;
 
@@ -58,8 +59,10 @@ impl Reminders {
 }
 
 impl QueryHandler<'_> {
-    /// Returns the targets that have not acknowledged a local query.
-    fn unacknowledged(&self, query: &QueuedQuery) -> Vec<Name> {
+    /// Returns the live targets that have not acknowledged a local query.
+    ///
+    /// If there are too many, those come first whose silence has no other explanation.
+    fn unacknowledged(&self, query: &QueuedQuery) -> Vec<Arc<Profile>> {
         let key = query.key();
         // A query is either a key operation or has targets, so one of the two is empty.
         let silent = self
@@ -67,7 +70,13 @@ impl QueryHandler<'_> {
             .key_tasks
             .silent(key)
             .chain(self.state.collectors.unacknowledged(key));
-        silent.take(MAX_REMINDED).cloned().collect()
+        let records = silent.filter_map(|name| self.members.named(name.into()));
+        let mut live = Vec::from_iter(records.filter(|record| record.state().is_live()));
+        live.sort_by_key(|it| {
+            it.state() != State::Alive || self.broadcast.is_silent(it.profile.id)
+        });
+        live.truncate(MAX_REMINDED);
+        live.iter().map(|it| Arc::clone(&it.profile)).collect()
     }
 
     /// Resends a request for the key list under the other installed keys. The member may have missed a
@@ -92,11 +101,8 @@ impl QueryHandler<'_> {
         while let Some(query) = self.state.reminders.take_due(self.cx) {
             let query = Arc::new(query);
             let mut is_done = true;
-            for name in self.unacknowledged(&query) {
-                let record = self.members.named((&name).into());
-                if let Some(record) = record.filter(|record| record.state().is_live()) {
-                    is_done &= self.remind_member(&record.profile, &query);
-                }
+            for member in self.unacknowledged(&query) {
+                is_done &= self.remind_member(&member, &query);
             }
             // Nothing else would bring the query to a member that has only seemed to be behind a queue.
             if !is_done {

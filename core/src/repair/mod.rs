@@ -89,6 +89,8 @@ struct Schedule {
     fruitless: u8,
     /// The checksums of the last difference: this node's, the peer's, and that of the members.
     difference: [u32; 3],
+    /// The comparisons in a row before which this node's checksum has changed.
+    changes: u8,
     /// When repair resumes, unless the difference changes.
     stuck_until: Instant,
 }
@@ -187,6 +189,10 @@ impl Repair {
             }
             let schedule = &mut self.topics[topic as usize];
             let difference = [own, theirs, members];
+            schedule.changes = match schedule.difference[0] == own {
+                true => 0,
+                false => schedule.changes.saturating_add(1),
+            };
             // A new difference may be repairable, even if the last one was not.
             if schedule.difference != difference {
                 schedule.difference = difference;

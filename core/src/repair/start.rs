@@ -1,8 +1,8 @@
 //! Who begins a repair when checksums differ, and what that costs.
 //!
-//! Checksums also differ while a broadcast is only in flight, so a repair is a guess. Peers *offer* one if their budgets can
-//! spare it. A few sick members can take all of that, though, and repair is the last resort of all other mechanisms. A node that
-//! has had no offer for a while therefore *asks* for one.
+//! Checksums also differ while a broadcast is only in flight, so a repair is a guess. Peers *offer* one if their data is at rest
+//! and their budgets can spare it. Repair is the last resort of all other mechanisms, though, so a node that has had no offer for a
+//! while *asks* for one.
 
 use core::time::Duration;
 
@@ -12,6 +12,7 @@ use crate::context::budget::{PACKET_COST, Priority, Site};
 use crate::context::delay::Place;
 use crate::context::peer::Peer;
 use crate::member::Slot;
+use crate::member::release::{Release, advertised};
 use crate::membership::Members;
 use crate::membership::table::record::Record;
 use crate::time::Instant;
@@ -19,6 +20,9 @@ use crate::wire::message::{Checksums, RepairStep, Topic};
 
 /// Probe intervals without a repair, or without a request for old gaps, after which the next one is overdue.
 const OVERDUE_PROBES: u32 = 2;
+
+/// The first release that asks for a repair.
+const ASKS_SINCE: Release = [0, 1, 7];
 
 /// What the message that begins a repair takes from the budget.
 const COST_OF_REPAIR: usize = 2 * PACKET_COST;
@@ -49,8 +53,9 @@ impl RepairHandler<'_> {
             return;
         };
         let has_turn = self.has_turn(member);
+        let offers = has_turn && self.is_worth_offer(topic, member);
         let peer = self.repair_peer(Some(member));
-        if has_turn
+        if offers
             && let Some(peer) = &peer
             && self.pay(peer, Priority::Speculative)
         {
@@ -65,8 +70,11 @@ impl RepairHandler<'_> {
             Some(it) if it > self.cx.params.probe_timeout => false,
             // Neighbours do not pass member updates on, so turns alone would leave most of a site waiting for those.
             Some(_) => has_turn || doubts_site || topic == Topic::Members,
-            // Any other packet may have waited in a queue, so its sender is the last resort.
-            None => doubts_site && topic != Topic::Members,
+            // Any other packet may have waited in a queue, so its sender is the last resort. Late peers can hold up this node's
+            // own probes for many seconds, though.
+            None => {
+                topic != Topic::Members && (doubts_site || has_turn && self.cx.has_late_peers())
+            }
         };
         if may_ask {
             self.ask(topic, peer);
@@ -74,6 +82,17 @@ impl RepairHandler<'_> {
             let peer = self.random_near_peer();
             self.ask(topic, peer);
         }
+    }
+
+    /// Returns `false` if a difference is probably a broadcast in flight, and the member will ask if it is not.
+    ///
+    /// Under a steady load, checksums differ most of the time. An offer for each of those differences would make a lossy link
+    /// carry most payloads once more for each member behind it.
+    fn is_worth_offer(&self, topic: Topic, member: &Record) -> bool {
+        let never_asks = || advertised(member.profile.meta()).is_some_and(|it| it < ASKS_SINCE);
+        let keeps_changing = self.repair.topics[topic as usize].changes > 1;
+        // Members have no checksum while their batches are in flight.
+        topic == Topic::Members || !keeps_changing || never_asks()
     }
 
     /// Asks a peer for a summary. Within a site that does not wait for the budget, because it costs less than the floor.

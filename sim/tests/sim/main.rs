@@ -48,5 +48,6 @@ mod shrinking;
 mod stability;
 mod states;
 mod streams;
+mod thin_links;
 mod verdicts;
 mod warnings;

@@ -33,14 +33,14 @@ fn no_brief_fault_tips_any_kind_of_link_into_lasting_overload() {
         "for = '2s', link = { side = '0..30', cross_traffic = 200000 }",
     ];
     for trigger in triggers {
-        for link in ["queue = 8000", "queue = 300000"] {
+        for link in [
+            "queue = 8000",
+            "queue = 300000",
+            "queue = 8000, policer = true",
+        ] {
             let report = run(link, trigger, &[]);
             assert!(report.held(), "{link}, {trigger}: {report}");
         }
-        // Behind a policer, a few senders stay slow for longer in about one seed in 60. `timeouts.md` lists that limit.
-        let policed = loaded_link("queue = 8000, policer = true", trigger, &[]);
-        let recovered = (0..3).filter(|&seed| policed.run(seed).held());
-        assert_eq!(recovered.take(2).count(), 2, "a policer, {trigger}");
     }
 }
 
@@ -93,10 +93,11 @@ fn heavy_random_loss_does_not_starve_recovery() {
         network.loss = 0.3
         work = [{ every = '100ms', until = '30s', event.payload = 100 }]
         expect.delivered_to_all_within = '10s'";
-    // In about one seed in four, the slowest of the 9,000 deliveries takes longer.
     let trial = Trial::parse(text).unwrap();
-    let in_time = (0..8).filter(|&seed| trial.run(seed).held());
-    assert_eq!(in_time.take(3).count(), 3);
+    for seed in 0..6 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+    }
 }
 
 #[test]

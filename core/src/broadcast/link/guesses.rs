@@ -86,8 +86,9 @@ impl Link {
     /// With budget to spare, one timeout is enough. Otherwise a poll has to fail too, which under packet loss saves most bypasses.
     /// The bypass of a bypass does not wait for that, because it begins with a poll itself.
     pub(super) fn should_bypass(&self, cx: &Cx) -> bool {
-        // Under heavy loss the peer is most likely running, and bypasses would take the budget that its polls need.
-        if cx.sees_heavy_loss() {
+        // Under heavy loss the peer is most likely running, and bypasses would take the budget that its polls need. A bypass into
+        // another site would also cross the very link that has just lost a packet.
+        if cx.sees_heavy_loss() || self.site() != cx.site {
             return self.is_failing();
         }
         self.timeouts > 1
@@ -95,15 +96,23 @@ impl Link {
             || cx.can_afford(self.site(), Priority::Speculative)
     }
 
-    /// Drops the guesses that have waited for a poll, if they are only for this member of another site.
+    /// Drops the copies that have waited for a poll and are only for this member, if they would cross a link that may be full.
     ///
-    /// After a cut, there is a copy for each member that a bypass has tried. A payload should cross between two sites
-    /// about once, and those members can repair from their neighbours.
+    /// After a cut, there is a copy for each member that a bypass has tried. A payload should cross that link about once, and
+    /// those members can repair from their neighbours. Without tags, losses and a low budget are the only sign of the link.
     pub(super) fn drop_spare_copies(&mut self, cx: &Cx) {
-        if self.site() != cx.site {
-            self.queue.retain(|item| !item.is_guess || item.has_range());
-            self.queued_bytes = self.queue.iter().map(|item| item.size).sum();
-        }
+        let is_far = self.site() != cx.site;
+        let has_checksums = !cx.params.push_pull_interval.is_zero();
+        let leaves_to_repair = has_checksums
+            && self.has_timed_out_lately(cx)
+            && !cx.can_afford(self.site(), Priority::Speculative);
+        let is_spare = |item: &Item| {
+            let is_extra = item.is_bypass || item.is_reclaimed;
+            is_far && item.is_guess || leaves_to_repair && is_extra && item.can_be_repaired()
+        };
+        self.queue
+            .retain(|item| item.has_range() || !is_spare(item));
+        self.queued_bytes = self.queue.iter().map(|item| item.size).sum();
     }
 
     /// Credits the budget for the ack of a packet, unless that has timed out or waited in a queue.

@@ -3,6 +3,7 @@ use core::net::SocketAddr;
 use super::*;
 use crate::context::budget::{Priority, Site};
 use crate::member::Profile;
+use crate::wire::message::Payload;
 use crate::{Config, Name, Versions};
 
 const ROOM: usize = 1_000;
@@ -211,4 +212,57 @@ fn a_failing_link_is_starved_once_it_has_not_polled_for_two_probe_intervals() {
     assert!(link.is_failing() && !link.is_starved(&cx));
     cx.now = cx.now + 2 * cx.params.probe_interval;
     assert!(link.is_starved(&cx));
+}
+
+/// Lets the packet in flight time out, and acknowledges the poll that follows with the number `seq`.
+fn lose_payload(link: &mut Link, seq: u32, cx: &mut Cx) {
+    cx.now = link.timeout_at(cx).expect("a packet is in flight");
+    link.expire(&mut Vec::new(), cx);
+    assert!(link.transmit(seq, ROOM, cx).is_empty());
+    ack(link, seq, cx);
+}
+
+#[test]
+fn a_lossy_link_with_a_low_budget_leaves_a_spare_copy_to_repair() {
+    let copies_left = |is_spare, has_budget: bool| {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = link_after(&[], &mut cx);
+        cx.site = link.site();
+        let payload = Payload::ClusterKeys {
+            from: "peer".into(),
+            changes: &[],
+        };
+        link.queue[0].payload = payload.encode().into();
+        link.queue[0].is_reclaimed = is_spare;
+        link.transmit(1, ROOM, &mut cx);
+        if !has_budget {
+            empty_budget(&link, &mut cx);
+        }
+        lose_payload(&mut link, 2, &mut cx);
+        link.items().count()
+    };
+    assert_eq!(copies_left(true, false), 0);
+    assert_eq!([copies_left(true, true), copies_left(false, false)], [1, 1]);
+}
+
+#[test]
+fn a_forwarder_in_another_site_is_bypassed_only_once_it_keeps_failing() {
+    let is_bypassed = |packets: &[u32], is_within_site: bool| {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = link_after(&[], &mut cx);
+        cx.site = if is_within_site {
+            link.site()
+        } else {
+            Site::at(!link.peer.position)
+        };
+        for &seq in packets {
+            link.transmit(seq, ROOM, &mut cx);
+            cx.now = link.timeout_at(&cx).expect("a packet is in flight");
+            link.expire(&mut Vec::new(), &mut cx);
+        }
+        link.is_bypassed
+    };
+    assert!(is_bypassed(&[1], true));
+    assert!(!is_bypassed(&[1, 2, 3], false));
+    assert!(is_bypassed(&[1, 2, 3, 4], false));
 }

@@ -102,6 +102,8 @@ struct Budget {
     /// drained.
     withheld: Duration,
     silence: Silence,
+    /// When a peer was last found to be late.
+    late_at: Instant,
     /// When the next ping of a late peer is free.
     next_test: Instant,
     /// How many times each byte counts; `None` until the sizes of the sites have been compared.
@@ -138,6 +140,7 @@ impl Budgets {
                 bucket: TokenBucket::default(),
                 withheld: Duration::ZERO,
                 silence: Silence::None,
+                late_at: Instant::ZERO,
                 next_test: Instant::ZERO,
                 weight: None,
             });
@@ -253,8 +256,12 @@ impl Cx {
     #[cold]
     pub(super) fn on_queue_ahead(&mut self, site: Site) {
         // One late peer may only have paused, so it leaves enough for the first retries to the
-        // others. A second one shows a shared queue, and stops those too for a second.
-        let whole = self.time_to_gain(match self.is_congested(site) {
+        // others. A second one shows a shared queue, and stops those too for a second. Within a site, it has to follow closely,
+        // because a few distant members are each found to be late now and then.
+        let earlier = core::mem::replace(&mut self.budgets.get_or_insert(site).late_at, self.now);
+        let is_close = self.now.since(earlier) < self.params.probe_timeout;
+        let is_shared = self.is_congested(site) && (site != self.site || is_close);
+        let whole = self.time_to_gain(match is_shared {
             true => CAPACITY + FLOOR as usize,
             false => CAPACITY - Priority::Evidence.reserve(),
         });

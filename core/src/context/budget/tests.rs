@@ -114,3 +114,15 @@ fn two_silent_members_of_another_site_withhold_its_budget_until_one_answers() {
     cx.on_answer_from(SITE);
     assert!(!cx.is_silent(SITE) && cx.can_afford(SITE, Priority::Failing));
 }
+
+#[test]
+fn late_peers_of_the_own_site_stop_first_retries_only_if_they_come_together() {
+    let can_retry_after = |millis| {
+        let mut cx = Cx::alone(Config::lan());
+        cx.on_queue_ahead(cx.site);
+        cx.now = cx.now + Duration::from_millis(millis);
+        cx.on_queue_ahead(cx.site);
+        cx.can_afford(cx.site, Priority::Retry)
+    };
+    assert_eq!([100, 1_000].map(can_retry_after), [false, true]);
+}

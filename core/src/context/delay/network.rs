@@ -42,12 +42,14 @@ impl Cx {
     /// Returns `true` if a packet to a member would probably wait in a queue.
     ///
     /// The members of another site share a link. In this node's own site, a few slow members can keep the budget empty,
-    /// which must not cut the others off from repair. That a member is ailing does not count, because its declaration
-    /// outlasts the trouble by minutes.
+    /// or look like an outage, and neither must cut the others off from repair. That a member is ailing does not count, because
+    /// its declaration outlasts the trouble by minutes.
     pub(crate) fn is_behind_queue(&self, member: Place) -> bool {
-        let measured = self.delays.records.of_peer(member.addr, self.now);
+        let records = &self.delays.records;
+        let own = records.of_peer(member.addr, self.now);
+        let shared = records.of_site(member.region, self.now);
         match Site(member.region) {
-            site if site == self.site => !measured.max(self.site_delay(member)).is_zero(),
+            site if site == self.site => !own.max(shared).is_zero(),
             site => self.is_congested(site),
         }
     }

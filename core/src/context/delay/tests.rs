@@ -91,6 +91,19 @@ fn a_late_peer_shows_a_queue_to_its_whole_site_only_if_that_is_another() {
 }
 
 #[test]
+fn an_outage_puts_no_prompt_member_behind_a_queue() {
+    let mut cx = after(&[
+        (place(0, 1), LATE),
+        (place(0, 2), LATE),
+        (place(0, 3), PROMPT),
+    ]);
+    cx.site = Site(0);
+    cx.on_outage();
+    assert!(!cx.lag(place(0, 3)).is_zero());
+    assert!(!cx.is_behind_queue(place(0, 3)));
+}
+
+#[test]
 fn an_ailing_member_is_behind_a_queue_only_until_it_answers_promptly() {
     let (mut cx, member) = (after(&[]), place(0, 1));
     cx.site = Site(0);

@@ -31,14 +31,12 @@ impl Cx {
             return None;
         }
         let records = &self.delays.records;
-        // The previous warning has to last until this one has crossed the full link.
-        let arrival = self.now + self.params.probe_interval * MAX_LAG_PROBES;
         // A node remembers a delay for long after the queue has drained, and must not keep the cluster waiting for that.
         let recently = self.now - self.params.probe_interval * FRESH_PROBES;
         // The late acks that end a pause come all at once. Those of a full link keep coming.
         let warning = records
             .late_for(self.params.probe_timeout, recently, self.now)
-            .filter(|region| !records.has_warning_of(*region, arrival))
+            .filter(|region| self.needs_warning_of(*region))
             .map(|region| Warning {
                 region,
                 lag: self.lag_at(records.of_part_of_site(region, self.now)),
@@ -46,6 +44,12 @@ impl Cx {
             .find(|warning| !warning.lag.is_zero() && self.may_speak_among(members))?;
         self.on_warning(warning.region);
         Some(warning)
+    }
+
+    /// Returns `true` unless the last warning of a region lasts until another could have crossed the full link.
+    pub(crate) fn needs_warning_of(&self, region: u16) -> bool {
+        let arrival = self.now + self.params.probe_interval * MAX_LAG_PROBES;
+        !self.delays.records.has_warning_of(region, arrival)
     }
 
     /// Handles a warning of the members of a region.

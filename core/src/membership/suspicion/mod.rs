@@ -13,6 +13,7 @@
 //!
 //! A refutation ends the suspicion in any stage.
 //!
+//! - `notify`: the messages that let a new suspect refute
 //! - `verify`: the transitions between those stages
 //! - `tolerance`: how long a suspect may stay silent
 //! - `verdicts`: how a large cluster starts the last round at all nodes
@@ -23,6 +24,7 @@
 
 pub(crate) mod accuser;
 pub(crate) mod isolation;
+mod notify;
 pub(crate) mod pings;
 pub(crate) mod set;
 #[cfg(test)]

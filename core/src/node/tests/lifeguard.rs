@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Lifeguard;
+use crate::context::outbox::Output;
 use crate::wire::message::{Accusation, Message, Ping};
 use crate::wire::native::{PacketWriter, read_packet};
 
@@ -149,8 +150,15 @@ fn pings_of_a_suspect_use_up_no_transmissions_of_its_suspicion() {
     cluster.run(3 * SECOND);
     accuse(&mut cluster, 2, 0);
     let node = &mut cluster.nodes[0];
-    let slot = node.members.table().find((&name(2)).into()).unwrap();
-    (0..10).for_each(|_| node.members.tell_suspect(slot, &mut node.cx));
+    let suspect = node.members.named((&name(2)).into()).unwrap();
+    for seq in 0..10 {
+        node.cx.push(Output::Ping {
+            seq,
+            target: name(2),
+            to: node.cx.dest(&suspect.profile),
+            suspected: Some(1),
+        });
+    }
     while !matches!(node.poll_action(&mut Vec::new()), Action::Wait(_)) {}
     assert_eq!(node.gossip.updates(), 1);
 }

@@ -5,7 +5,8 @@ use super::merging::{self, deliver, exchange};
 use super::*;
 use crate::batch::codec::Update;
 use crate::context::outbox::Output;
-use crate::wire::message::SyncState;
+use crate::membership::accusations::Silent;
+use crate::wire::message::{Accusation, SyncState};
 
 const SUSPICION: Update<'_> = Update::SuspectOfRoot(1);
 
@@ -38,13 +39,52 @@ fn suspects_that_half_of_the_others_cannot_reach_all_refute_at_once() {
     assert_eq!(suspects.iter().find(is_unaware), None);
 }
 
+/// Returns the accusers in the suspicions that a node is about to send to their members.
+fn notifications(node: &mut Node) -> Vec<Name> {
+    let accuser = |output| match output {
+        Output::Suspicion { by, .. } => Some(by),
+        _ => None,
+    };
+    let outputs = core::iter::from_fn(|| node.cx.outbox.pop());
+    outputs.filter_map(accuser).collect()
+}
+
 #[test]
-fn a_member_that_a_peer_lists_as_dead_gets_one_ping_with_its_suspicion() {
+fn a_member_that_a_peer_lists_as_dead_gets_its_suspicion_once() {
     let mut lone = node(0, Config::lan(), 1, Instant::ZERO);
     deliver(&mut lone, merging::Update::Alive(1));
     exchange(&mut lone, SyncState::Dead);
     exchange(&mut lone, SyncState::Dead);
-    let tells = |it: &Output| matches!(it, Output::Ping { suspected, .. } if *suspected == Some(1));
-    let outputs = core::iter::from_fn(|| lone.cx.outbox.pop());
-    assert_eq!(outputs.filter(tells).count(), 1);
+    assert_eq!(notifications(&mut lone).len(), 1);
+}
+
+#[test]
+fn a_prober_notifies_its_new_suspect_even_without_a_budget() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    let node = &mut cluster.nodes[0];
+    node.cx.spend(node.cx.site, 10_000);
+    let silent = Silent {
+        slot: node.members.table().find((&name(2)).into()).unwrap(),
+        refused: false,
+        overdue_for: Duration::ZERO,
+    };
+    let _ = node.members.on_failed_probe(silent, &mut node.cx);
+    assert_eq!(notifications(node), [name(0)]);
+}
+
+#[test]
+fn a_node_that_hears_of_a_suspicion_passes_it_to_the_suspect_if_its_budget_allows() {
+    let (suspect, accuser) = (name(2), name(1));
+    for (spent, expected) in [(0, Some(name(1))), (10_000, None)] {
+        let mut cluster = Cluster::joined(3, Config::lan());
+        let (now, node) = (cluster.now, &mut cluster.nodes[0]);
+        node.cx.spend(node.cx.site, spent);
+        let suspicion = Message::Suspect(Accusation {
+            incarnation: 1,
+            name: (&suspect).into(),
+            from: (&accuser).into(),
+        });
+        node.handle_datagram(addr(1), &packet(&suspicion), now);
+        assert_eq!(notifications(node), Vec::from_iter(expected));
+    }
 }

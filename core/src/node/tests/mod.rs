@@ -10,6 +10,7 @@ mod checkpoints;
 mod claims;
 mod cluster_keys;
 mod coalescing;
+mod congestion;
 mod departures;
 mod digests;
 mod direct;

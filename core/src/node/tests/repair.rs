@@ -7,6 +7,7 @@ use super::*;
 use crate::clock::LamportTime;
 use crate::context::delay::Place;
 use crate::context::outbox::Output;
+use crate::context::timers::Timer;
 use crate::repair::RequestKind;
 use crate::wire::message::{ChainedEvent, Sender, Topic, UserEvent};
 
@@ -181,4 +182,20 @@ fn a_gap_is_given_up_when_its_sender_has_failed() {
     cluster.run(30 * SECOND);
     assert_eq!(cluster.status(1, 0), Some(Status::Failed));
     assert!(cluster.has_missed_events(1));
+}
+
+#[test]
+fn a_node_whose_probes_wait_for_a_late_peer_asks_the_sender_of_a_ping() {
+    let mut cluster = Cluster::joined(3, Config::lan());
+    cluster.run(3 * SECOND);
+    cluster.nodes[1].cx.timers.stop(Timer::Probe);
+    cluster.leave_behind(1);
+    // No offer will come.
+    for node in &mut cluster.nodes {
+        node.cx.spend(node.cx.site, 10_000);
+    }
+    let late = Place::untagged(addr(9));
+    cluster.nodes[1].cx.on_wait_on_detour(late, SECOND);
+    cluster.run(3 * SECOND);
+    assert!(cluster.has_numbered(1, 1));
 }

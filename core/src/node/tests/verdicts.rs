@@ -27,6 +27,10 @@ fn silence(cluster: &mut Cluster, member: usize) {
 fn suspected(members: &[usize], time: Duration) -> Cluster {
     let mut cluster = cluster();
     stop_probes(&mut cluster);
+    // Without a budget it notifies none of them, so they do not refute.
+    let cx = &mut cluster.nodes[0].cx;
+    cx.advance(cluster.now);
+    cx.spend(cx.site, 2_500);
     receive(&mut cluster, 0, members, SUSPICION);
     cluster.run(time);
     cluster

@@ -114,7 +114,9 @@ impl Paths {
 
     /// Looks for a path to a peer that has missed a ping, or has answered only through a helper. The rate of probes bounds these searches.
     pub(crate) fn on_silent(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
-        self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
+        if !self.blames_loss(cx) {
+            self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
+        }
     }
 
     /// Tests the way back to a peer whose challenges arrive, but which has not received the

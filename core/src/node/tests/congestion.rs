@@ -1,0 +1,69 @@
+//! What a node does, and leaves undone, when some of its paths are late or lossy.
+
+use super::batches::{cluster, cluster_of, stop_probes};
+use super::*;
+use crate::QueryParams;
+use crate::context::delay::{Place, Seen};
+use crate::context::peer::Peer;
+use crate::member::UNTAGGED;
+use crate::wire::message::Payload;
+
+#[test]
+fn a_warning_that_reaches_one_node_passes_along_the_ring_and_then_ends() {
+    let mut cluster = cluster();
+    stop_probes(&mut cluster);
+    let (sender, node) = (name(0), &mut cluster.nodes[0]);
+    let warning = Payload::LagWarning {
+        from: (&sender).into(),
+        millis: 4_000,
+        seq: 1,
+        region: Some(UNTAGGED),
+    };
+    let receiver = node.members.named((&name(20)).into()).unwrap();
+    let receiver = Peer::member(&receiver.profile, &node.cx);
+    node.broadcast.send(&receiver, &warning, &mut node.cx);
+    let is_unwarned = |node: &Node| node.cx.needs_warning_of(UNTAGGED);
+    cluster.run(SECOND);
+    assert!(!cluster.nodes.iter().any(is_unwarned));
+    cluster.run(10 * SECOND);
+    assert!(cluster.nodes.iter().all(is_unwarned));
+}
+
+#[test]
+fn under_heavy_loss_a_missed_probe_begins_no_search() {
+    for (seen, searches) in [(Seen::Nothing, 1), (Seen::Timeout, 0)] {
+        let mut cluster = cluster();
+        stop_probes(&mut cluster);
+        let node = &mut cluster.nodes[0];
+        for peer in 1..20 {
+            let peer = Place::untagged(addr(peer));
+            node.cx.on_round_trip(peer, SECOND / 1_000, seen);
+        }
+        let silent = node.members.table().find((&name(30)).into()).unwrap();
+        node.paths.on_silent(silent, &node.members, &mut node.cx);
+        cluster.run(SECOND);
+        assert_eq!(cluster.nodes[0].counters().path_searches, searches);
+    }
+}
+
+#[test]
+fn a_member_that_a_query_has_missed_is_reminded_although_many_suspects_are_silent_too() {
+    let mut cluster = cluster_of(100, |_, _| ());
+    stop_probes(&mut cluster);
+    let suspects = Vec::from_iter(10..90);
+    cluster.down.extend(&suspects);
+    let suspicion = crate::batch::codec::Update::SuspectOfRoot(1);
+    batches::receive(&mut cluster, 0, &suspects, suspicion);
+    // Only the requester reaches this member, whose name comes last.
+    cluster.sever(99..100, 1..99);
+    let params = QueryParams {
+        request_ack: true,
+        ..QueryParams::default()
+    };
+    let now = cluster.now;
+    cluster.nodes[0].query("load", b"", &params, now).unwrap();
+    cluster.nodes[0].broadcast = Default::default();
+    cluster.run(3 * SECOND);
+    let is_query = |(at, event): &(usize, Event)| *at == 99 && matches!(event, Event::Query(_));
+    assert!(cluster.events.iter().any(is_query));
+}
