@@ -161,3 +161,20 @@ fn a_backlog_is_one_silence_although_the_speed_of_its_processor_changes() {
     let excused = report.tally("verdicts between pairs: a node was unresponsive");
     assert!(excused > Some(0), "{report}");
 }
+
+#[test]
+fn a_change_from_left_to_failed_is_no_early_verdict() {
+    // Forged messages make node 0 leave at node 3, and then declare it dead there.
+    let text = "lasts = '20s'
+        cluster = { nodes = 6, joined = true }
+        work = [{ every = '1s', until = '15s', event.nodes = 1 }]
+        fault = [
+            { at = '2s', for = '15s', slander = { by = 0, nodes = 3, about = 0, every = '100ms' } },
+            { at = '2s', for = '15s', slander = { by = 5, nodes = 3, about = 0, every = '30ms' } },
+        ]
+        expect.pairs = true";
+    for seed in 0..10 {
+        let report = Trial::parse(text).unwrap().run(seed);
+        assert!(report.held(), "{report}");
+    }
+}

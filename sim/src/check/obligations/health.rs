@@ -159,10 +159,10 @@ impl Health {
         at.since(cuts.map(|cut| cut.from).fold(at, Instant::min))
     }
 
-    /// Returns `true` if a time was shorter than a probe timeout, and the paths from `node` to most others were poor in it.
+    /// Returns `true` if a time was shorter than a probe timeout, and the paths from `node` to most others were poor or cut in it.
     fn was_unheard(&self, world: &World, node: usize, from: Instant, until: Instant) -> bool {
         let is_poor_peer = |&peer: &usize| {
-            let is_poor = |network: &Network| passes_badly(network, world, node, peer);
+            let is_poor = |network: &Network| !network.is_good(node, peer, &world.params);
             let mut gaps = self.networks.gaps(from, world.now(), is_poor);
             peer != node && gaps.any(|gap| gap.from <= from && until <= gap.until)
         };

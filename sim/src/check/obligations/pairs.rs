@@ -1,5 +1,6 @@
 //! Two healthy nodes with a good path owe each other the deadlines of a calm cluster, during any fault elsewhere.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Node, Params};
@@ -36,6 +37,8 @@ const WITNESSES: usize = 3;
 pub(crate) struct Pairs {
     work: Books<Health>,
     crashes: Vec<Crash>,
+    /// The observers, each with a member that it lists as left.
+    left: BTreeSet<(usize, usize)>,
     /// The obligations about detection.
     account: Account,
 }
@@ -85,6 +88,7 @@ impl Pairs {
                     .into(),
             },
             crashes: Vec::new(),
+            left: BTreeSet::new(),
             account: Account::default(),
         }
     }
@@ -158,11 +162,27 @@ impl Pairs {
         }
     }
 
-    fn on_verdict(&mut self, seen: &Observation<'_>, change: &MemberEvent) {
-        // A change from left to failed is no verdict: the member was already down at this node.
-        if change.cause == Cause::LeaveWithdrawn {
+    fn on_change(&mut self, seen: &Observation<'_>, change: &MemberEvent) {
+        // Most events are joins of members that no node lists as left.
+        let is_join = change.kind == MemberEventKind::Join;
+        if is_join && self.left.is_empty() {
             return;
         }
+        let Some(member) = seen.world.host_of(&change.member) else {
+            return;
+        };
+        let had_left = match change.kind {
+            MemberEventKind::Leave => !self.left.insert((seen.node, member)),
+            _ => self.left.remove(&(seen.node, member)),
+        };
+        // A change from left to failed is no verdict: the member was already down at this node.
+        let was_down = had_left || change.cause == Cause::LeaveWithdrawn;
+        if change.kind == MemberEventKind::Failed && !was_down {
+            self.on_verdict(seen, change);
+        }
+    }
+
+    fn on_verdict(&mut self, seen: &Observation<'_>, change: &MemberEvent) {
         let (world, observer, at) = (seen.world, seen.node, seen.at);
         let member = world.host_of(&change.member);
         let Some(member) = member.filter(|&member| world.hosts[member].is_up()) else {
@@ -224,10 +244,11 @@ impl Check for Pairs {
         self.work.observe(seen);
         match seen.what {
             What::Done(Operation::Crash) => self.on_crash(seen),
-            What::Done(Operation::Start) => self.crashes.retain(|crash| crash.node != seen.node),
-            What::Event(Event::Member(change)) if change.kind == MemberEventKind::Failed => {
-                self.on_verdict(seen, change);
+            What::Done(Operation::Start) => {
+                self.crashes.retain(|crash| crash.node != seen.node);
+                self.left.retain(|&(observer, _)| observer != seen.node);
             }
+            What::Event(Event::Member(change)) => self.on_change(seen, change),
             _ => {}
         }
         Ok(())
