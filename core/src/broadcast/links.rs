@@ -171,12 +171,7 @@ impl Links {
             let content = match legacy {
                 // The ping would not fit, and without an ack the link would stall.
                 Some(target) if items.iter().any(|item| item.size > room) => {
-                    cx.push(Output::Ping {
-                        seq,
-                        target,
-                        to,
-                        suspected: None,
-                    });
+                    cx.push(Output::Ping { seq, target, to });
                     Content::Legacy {
                         target: None,
                         items: items.to_vec(),

@@ -174,7 +174,6 @@ impl Cx {
             seq,
             target: target.clone(),
             to,
-            suspected: None,
         });
     }
 

@@ -26,14 +26,8 @@ use crate::wire::query::QueryKey;
 /// A pending action. Large, rare variants are boxed, because every output is moved twice.
 #[derive(Debug, Clone)]
 pub(crate) enum Output {
-    /// Probe a member. If `suspected` is set, the packet carries a suspect message for that
-    /// incarnation.
-    Ping {
-        seq: u32,
-        target: Name,
-        to: Dest,
-        suspected: Option<u32>,
-    },
+    /// Ping a member.
+    Ping { seq: u32, target: Name, to: Dest },
     /// Ping a suspect, and notify it of the suspicion.
     Verify { seq: u32, suspect: Slot },
     /// Send a suspect its suspicion, in the name of its accuser.

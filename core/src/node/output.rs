@@ -61,14 +61,9 @@ impl Node {
         loop {
             // Pings, acks and events dominate, so they avoid moving a whole `Output`.
             let sent = match self.cx.outbox.pop() {
-                Some(Output::Ping {
-                    seq,
-                    target,
-                    to,
-                    suspected,
-                }) => {
+                Some(Output::Ping { seq, target, to }) => {
                     let sums = self.checksums_for(to);
-                    self.pack(|it| it.write_ping(seq, &target, to, suspected, sums, buf))
+                    self.pack(|it| it.write_ping(seq, &target, to, sums, buf))
                 }
                 Some(Output::Ack {
                     seq,

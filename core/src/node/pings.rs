@@ -1,11 +1,13 @@
 //! Input from pings and acks, which also carry checksums, coordinates and signs of delay.
 
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use super::Node;
 use crate::context::dest::{Dest, given_or};
 use crate::context::outbox::Output;
 use crate::membership::same_endpoint;
+use crate::membership::table::record::Record;
 use crate::probe::{Acked, round_trips};
 use crate::transport::UNAWAITED_SEQ;
 use crate::wire::Wire;
@@ -110,7 +112,15 @@ impl Node {
                     self.on_checksums(theirs, |members| members.get(slot));
                 }
             }
-            Acked::Census { slot } => return self.paths.prefer_relay(slot),
+            Acked::Census { slot } => {
+                self.paths.prefer_relay(slot);
+                // Most probes of a minority fail, so its witnesses are the peers that it can repair from.
+                if let Some(theirs) = checksums {
+                    self.repair_handler()
+                        .on_probe_ack(theirs, slot, Duration::ZERO);
+                }
+                return;
+            }
             Acked::Direct { slot, sent } => {
                 self.members.on_probe_answered(slot);
                 self.members.on_answer(slot, &mut self.cx);
@@ -135,16 +145,24 @@ impl Node {
                     self.push_pull.exchange_soon(&mut self.cx);
                 }
             }
-            Acked::Indirect { slot, stream } => {
+            Acked::Indirect { slot, stream, sent } => {
                 self.members.on_answer(slot, &mut self.cx);
-                // A late ack from the member itself shows that its path works.
-                if let Some(record) = self.members.get(slot)
-                    && !same_endpoint(record.profile.addr, from)
-                {
-                    self.paths.on_silent(slot, &self.members, &mut self.cx);
-                }
                 if let Some(stream) = stream {
                     self.transport.streams.abandon(stream, &mut self.cx);
+                }
+                // A late ack from the member itself shows that its path works.
+                let is_sender = |it: &Record| same_endpoint(it.profile.addr, from);
+                if !self.members.get(slot).is_some_and(is_sender) {
+                    self.paths.on_silent(slot, &self.members, &mut self.cx);
+                } else {
+                    let round_trip = self.cx.now.since(sent);
+                    if round_trip <= self.cx.params.probe_timeout {
+                        self.cx.on_lost_packet(from);
+                    }
+                    // Under heavy loss most probes end here, and repair would hardly ever begin.
+                    if let Some(theirs) = checksums {
+                        self.repair_handler().on_probe_ack(theirs, slot, round_trip);
+                    }
                 }
             }
             Acked::Helped | Acked::Late => return,

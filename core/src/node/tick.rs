@@ -12,6 +12,7 @@ use crate::membership::Source;
 use crate::membership::accusations::Silent;
 use crate::membership::suspicion::verdicts::Sampled;
 use crate::membership::suspicion::verify::Expiry;
+use crate::probe::Step;
 use crate::time::Instant;
 
 impl Node {
@@ -55,7 +56,7 @@ impl Node {
             Timer::Probe | Timer::Gossip => {}
             Timer::Suspicion => self.expire_suspicions(),
             Timer::ProbeTimeout => {
-                self.ask_helpers();
+                self.on_probe_timeout();
                 self.repair_handler().keep_comparing();
             }
             Timer::ProbeEnd => self.end_probe(),
@@ -162,8 +163,9 @@ impl Node {
         }
     }
 
-    /// Starts indirect probes and a stream ping after a probe timeout.
-    fn ask_helpers(&mut self) {
+    /// Repeats a ping that has timed out, or starts indirect probes and a stream ping.
+    fn on_probe_timeout(&mut self) {
+        let is_large = self.uses_batches();
         let Self { cx, members, .. } = self;
         if self.detector.waits_for_lag(members, cx) {
             return;
@@ -173,37 +175,41 @@ impl Node {
             let site = Site::at(target.profile.position);
             self.paths.on_timeout(target.profile.addr, site, cx);
         }
-        if !self.detector.may_ask_helpers(members, cx) {
-            return;
-        }
-        if let Some(target) = target {
-            self.transport
-                .envelope
-                .on_probe_timeout(target.profile.addr, cx);
-        }
         // Unless there is a sign of a partition, the member is probably pausing, and a search would be wasted.
         if self.paths.has_detours()
             && let Some(target) = self.detector.target()
         {
             self.paths.on_silent(target, members, cx);
         }
-        if let Some((seq, member)) = self.detector.ask_helpers(members, cx) {
-            let stream = self.transport.streams.ping(seq, &member, cx);
-            self.detector.set_stream(stream);
+        match self.detector.on_timeout(is_large, members, cx) {
+            Step::Wait => return,
+            Step::Dial => {}
+            Step::AskHelpers => {
+                self.detector.ask_helpers(members, cx);
+                // Only a search finds a rare relay, and it has to do so before the suspicions overload that.
+                if let Some(target) = self.detector.target_of_all_repeats() {
+                    self.paths.on_missed_repeats(target, members, cx);
+                }
+            }
         }
+        if let Some(target) = target {
+            let envelope = &mut self.transport.envelope;
+            envelope.on_probe_timeout(target.profile.addr, cx);
+        }
+        self.detector.dial(members, &mut self.transport.streams, cx);
     }
 
     /// Suspects the probed member if no ack has arrived.
     fn end_probe(&mut self) {
         self.close_probe_stream();
-        let may_wait = self.uses_batches();
+        let is_large = self.uses_batches();
         let Self { cx, members, .. } = self;
         if self.detector.misses_nacks()
             && let Some(target) = self.detector.target()
         {
             self.paths.on_silent(target, members, cx);
         }
-        if let Some(silent) = self.detector.end_probe(may_wait, members, cx) {
+        if let Some(silent) = self.detector.end_probe(is_large, members, cx) {
             self.search_before_suspicion(silent);
             self.suspect(silent);
         }

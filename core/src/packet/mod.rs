@@ -116,7 +116,6 @@ impl Packer<'_> {
         seq: u32,
         target: &Name,
         to: Dest,
-        suspected: Option<u32>,
         checksums: Option<Checksums>,
         buf: &mut Vec<u8>,
     ) -> Option<SocketAddr> {
@@ -130,6 +129,10 @@ impl Packer<'_> {
             source,
             source_name,
         });
+        // Gossip can miss a suspect, which cannot refute what it has not heard. Every ping therefore tells it (the buddy system
+        // of Lifeguard, section IV.C). An ack without a refutation would only make its timeout start over.
+        let suspected = self.members.suspected_incarnation(target);
+        let suspected = suspected.filter(|_| self.cx.params.lifeguard.buddy);
         let accusation = suspected.map(|incarnation| {
             Message::Suspect(Accusation {
                 incarnation,

@@ -22,6 +22,8 @@ pub(crate) enum Acked {
     Indirect {
         slot: Slot,
         stream: Option<StreamId>,
+        /// When the ping with that number was last sent.
+        sent: Instant,
     },
     /// It answered on a detour. The stream ping can be closed.
     Detoured {
@@ -48,11 +50,7 @@ impl Detector {
         members: &Members,
         cx: &mut Cx,
     ) -> Acked {
-        if self
-            .probe
-            .as_ref()
-            .is_none_or(|probe| probe.seq != seq && probe.second_seq != Some(seq))
-        {
+        if self.probe.as_ref().is_none_or(|probe| !probe.has_sent(seq)) {
             return if self.forward_ack(seq, cx) {
                 Acked::Helped
             } else if self.on_late_ack(seq, cx) {
@@ -87,18 +85,20 @@ impl Detector {
             let member = record.to_member(cx.params.wires);
             cx.counters.probes_saved_by_stream += 1;
             cx.event(Event::DatagramsLost { member });
-        } else if arrival.is_relayed() || probe.indirect {
+        } else if arrival.is_relayed() || probe.has_timed_out {
             cx.counters.probes_saved_by_helpers += 1;
         }
         if !arrival.is_direct() {
-            cx.counters.probes_answered_on_detours += u64::from(!probe.indirect);
+            cx.counters.probes_answered_on_detours += u64::from(!probe.has_timed_out);
             let Probe { slot, stream, .. } = probe;
             return Acked::Detoured { slot, stream };
         }
-        if probe.indirect {
+        if probe.has_timed_out {
+            let repeat = probe.repeat.filter(|it| it.seq == seq);
             return Acked::Indirect {
                 slot: probe.slot,
                 stream: probe.stream,
+                sent: repeat.map_or(probe.sent, |it| it.sent),
             };
         }
         let Probe { slot, sent, .. } = probe;

@@ -6,9 +6,10 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Detector;
+use super::repeats::time_for_helpers;
 use crate::action::StreamId;
 use crate::context::Cx;
-use crate::context::budget::{Priority, Site};
+use crate::context::budget::Site;
 use crate::context::delay::Place;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
@@ -16,6 +17,8 @@ use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::membership::order::Order;
 use crate::membership::table::record::{Record, State};
+use crate::time::Instant;
+use crate::transport::streams::Streams;
 
 /// The first gossip protocol version that supports nacks.
 const NACK_SINCE: u8 = 4;
@@ -23,18 +26,12 @@ const NACK_SINCE: u8 = 4;
 /// The first gossip protocol version that supports pings over streams.
 const STREAM_PING_SINCE: u8 = 3;
 
-/// The bytes that the helpers and the stream of a probe take from the budget.
-const COST_OF_HELPERS: usize = 1_000;
-
-/// The probe timeouts for which a second ping waits while a late ack has emptied the budget.
-const TIMEOUTS_IF_CONGESTED: u32 = 4;
-
 impl Detector {
     /// Extends a probe that has timed out by the lag of its member. Returns `true` while it is waiting for that.
     ///
     /// It waits in short steps, because one prompt ack can end the lag.
     pub(crate) fn waits_for_lag(&mut self, members: &Members, cx: &mut Cx) -> bool {
-        let Some(probe) = self.probe.as_mut().filter(|it| !it.indirect) else {
+        let Some(probe) = self.probe.as_mut().filter(|it| !it.has_timed_out) else {
             return false;
         };
         let lag = members.lag(probe.slot, cx);
@@ -53,74 +50,15 @@ impl Detector {
         true
     }
 
-    /// Returns `true` if the helpers of a probe that has timed out may be asked now.
-    ///
-    /// If the budget can afford them, this pays for them. Otherwise it pings the member once more,
-    /// and the probe times out again.
-    pub(crate) fn may_ask_helpers(&mut self, members: &Members, cx: &mut Cx) -> bool {
-        // Plain SWIM keeps its pace, and so does a node that stands for HashiCorp's agent.
-        let may_wait = cx.tree && cx.params.lifeguard.probe;
-        let Some(probe) = self
-            .probe
-            .as_mut()
-            .filter(|it| may_wait && it.second_seq.is_none())
-        else {
-            return true;
+    /// Starts indirect probes.
+    pub(crate) fn ask_helpers(&mut self, members: &Members, cx: &mut Cx) {
+        let Some(probe) = self.probe.as_mut() else {
+            return;
         };
-        let Some(member) = members.get(probe.slot).map(|record| &record.profile) else {
-            return true;
-        };
-        members.weigh_budget(Site::at(member.position), cx);
-        // Helpers and the stream cost ten times as much as a ping. On a link that drops packets
-        // because it is full, they would keep it so. They follow for free if the second ping fails
-        // too, so that no member is suspected for lack of them.
-        if cx.try_spend(
-            Site::at(member.position),
-            Priority::Speculative,
-            COST_OF_HELPERS,
-        ) {
-            probe.paid = COST_OF_HELPERS;
-            return true;
-        }
-        cx.delays
-            .pings
-            .insert(probe.seq, &member.name, member.addr, probe.sent);
-        // The second ping has its own number, so that either ack gives a true round trip.
-        let seq = cx.take_seq();
-        cx.ping(seq, &member.name, cx.dest(member));
-        probe.second_seq = Some(seq);
-        probe.indirect = true;
-        // A late ack has shown a queue, in which both pings may be waiting.
-        let timeouts = match cx.is_congested(Site::at(member.position)) {
-            true => TIMEOUTS_IF_CONGESTED,
-            false => 1,
-        };
-        let timeout = cx.now + cx.params.probe_timeout * timeouts + members.lag(probe.slot, cx) / 2;
-        probe.end = probe.end.max(
-            timeout
-                + cx.params
-                    .probe_interval
-                    .saturating_sub(cx.params.probe_timeout),
-        );
-        cx.timers.set(Timer::ProbeTimeout, timeout);
-        cx.timers.set(Timer::Probe, probe.end);
-        false
-    }
-
-    /// Starts indirect probes. Returns the member to ping over a stream, and the sequence number.
-    pub(crate) fn ask_helpers(
-        &mut self,
-        members: &Members,
-        cx: &mut Cx,
-    ) -> Option<(u32, Arc<Profile>)> {
-        let probe = self.probe.as_mut()?;
-        probe.indirect = true;
+        probe.has_timed_out = true;
         // The indirect stage gets its full time even after a late wake-up. The next probe is
         // delayed, because only one may be in flight.
-        let stage = cx
-            .params
-            .probe_interval
-            .saturating_sub(cx.params.probe_timeout);
+        let stage = time_for_helpers(cx);
         probe.end = probe
             .end
             .max(cx.now + stage + members.lag(probe.slot, cx) / 2);
@@ -129,10 +67,13 @@ impl Detector {
 
         let seq = probe.seq;
         let slot = probe.slot;
-        let profile = Arc::clone(&members.get(slot)?.profile);
-        cx.delays
-            .pings
-            .insert(seq, &profile.name, profile.addr, probe.sent);
+        let Some(profile) = members.get(slot).map(|record| &record.profile) else {
+            return;
+        };
+        match probe.repeats {
+            0 => probe.remember_first_ping(profile, cx),
+            _ => probe.repeat_ping(profile, cx),
+        }
         // Helpers reach the member on other paths, so one lossy path causes no suspicion (SWIM,
         // section 3.1).
         let key = self.rng.next_u64();
@@ -160,13 +101,19 @@ impl Detector {
                 dial: false,
             });
         }
-        let streams = cx.params.stream_ping && profile.versions.protocol_max >= STREAM_PING_SINCE;
-        streams.then_some((seq, profile))
     }
 
-    pub(crate) fn set_stream(&mut self, stream: StreamId) {
-        if let Some(probe) = &mut self.probe {
-            probe.stream = Some(stream);
+    /// Pings the probed member over a stream, unless one is open or has had a result.
+    pub(crate) fn dial(&mut self, members: &Members, streams: &mut Streams, cx: &mut Cx) {
+        if let Some(probe) = &mut self.probe
+            && probe.stream.is_none()
+            && !probe.stream_acked
+            && !probe.stream_refused
+            && let Some(member) = members.get(probe.slot).map(|record| &record.profile)
+            && cx.params.stream_ping
+            && member.versions.protocol_max >= STREAM_PING_SINCE
+        {
+            probe.stream = Some(streams.ping(probe.seq, member, cx));
         }
     }
 
@@ -177,6 +124,10 @@ impl Detector {
             return;
         };
         probe.stream_refused = true;
+        // Further repeats of the ping would be in vain.
+        if cx.timers.at(Timer::ProbeTimeout) != Instant::FAR_FUTURE {
+            cx.timers.set(Timer::ProbeTimeout, cx.now);
+        }
         let slot = probe.slot;
         let Some(member) = members.get(slot).map(|record| &record.profile) else {
             return;

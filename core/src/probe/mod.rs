@@ -2,16 +2,17 @@
 //! reference, section 6.7).
 //!
 //! One member is pinged in each `probe_interval`, in turn. Without an ack within `probe_timeout`,
-//! helpers ping it too, and a stream is tried. Without any ack by the end of the interval,
-//! [`membership`](crate::membership) suspects it.
+//! the ping may be repeated. Then helpers ping the member too, and a stream is tried. Without any
+//! ack, [`membership`](crate::membership) suspects it.
 //!
 //! - `acks`: matching an ack to its probe
 //! - `awareness`: local health
 //! - `contested`: members that may have moved, and are probed out of turn
-//! - `overdue`: the wait before a large cluster is notified of a suspicion
+//! - `repeats`: the further pings of a probe, before it asks helpers
+//! - `overdue`: the wait before a suspicion, if the network may be at fault
 //! - `census`, `outage`: noticing that most of the cluster is out of reach
 //! - `round_trips`: what acks show about the delay of their senders
-//! - `indirect`: the helpers and the stream that a probe uses after its timeout
+//! - `indirect`: the helpers and the stream that a probe uses last
 //! - `helper`: indirect probes for peers
 //! - `refute`: direct replies to peers that accuse this node
 //! - `lossy`: identifying members that lose packets
@@ -26,6 +27,7 @@ pub(crate) mod lossy;
 mod outage;
 mod overdue;
 mod refute;
+mod repeats;
 pub(crate) mod round_trips;
 #[cfg(test)]
 mod tests;
@@ -45,6 +47,8 @@ use self::contested::Contested;
 use self::helper::HelperProbe;
 use self::overdue::Overdue;
 use self::refute::Replies;
+use self::repeats::Repeat;
+pub(crate) use self::repeats::Step;
 use crate::action::StreamId;
 use crate::config::Params;
 use crate::context::Cx;
@@ -56,7 +60,6 @@ use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::membership::accusations::Silent;
 use crate::membership::order::Order;
-use crate::membership::table::record::State;
 use crate::rng::{Purpose, Rng};
 use crate::time::Instant;
 
@@ -90,6 +93,8 @@ pub(crate) struct Detector {
 struct Probe {
     seq: u32,
     slot: Slot,
+    /// The member's incarnation at the first ping. A later one shows that it has run since.
+    incarnation: u32,
     sent: Instant,
     /// The time until helpers are asked, and until the next probe, unless the member lags.
     timeout: Duration,
@@ -98,11 +103,12 @@ struct Probe {
     end: Instant,
     /// Whether it has waited for a lag.
     is_lagging: bool,
-    /// Whether the direct ping has timed out, so that a second one or the helpers have followed.
-    indirect: bool,
-    /// The number of a second direct ping, which has preceded the helpers because the budget was low.
-    second_seq: Option<u32>,
-    /// What the helpers have taken from the budget.
+    /// Whether the first ping has timed out, so that repeats or the helpers have followed.
+    has_timed_out: bool,
+    /// How often the ping has been [repeated](repeats) before the helpers, and its latest copy.
+    repeats: u8,
+    repeat: Option<Repeat>,
+    /// What it has taken from the budget.
     paid: usize,
     nacks_expected: i32,
     nacks: i32,
@@ -150,22 +156,20 @@ impl Detector {
         };
         let target = record.profile.name.clone();
         let to = cx.dest(&record.profile);
-        // Gossip can miss a suspect, which cannot refute what it has not heard. Every ping
-        // therefore tells it (the buddy system of Lifeguard, section IV.C).
-        let buddy = cx.params.lifeguard.buddy && record.state() == State::Suspect;
-        let suspected = buddy.then_some(record.incarnation);
 
         let seq = cx.take_seq();
         self.probe = Some(Probe {
             seq,
             slot,
+            incarnation: record.incarnation,
             sent: cx.now,
             timeout,
             interval,
             end: cx.now + interval,
             is_lagging: false,
-            indirect: false,
-            second_seq: None,
+            has_timed_out: false,
+            repeats: 0,
+            repeat: None,
             paid: 0,
             nacks_expected: 0,
             nacks: 0,
@@ -177,12 +181,7 @@ impl Detector {
         });
         cx.timers.set(Timer::ProbeTimeout, cx.now + timeout);
         cx.counters.probes += 1;
-        cx.push(Output::Ping {
-            seq,
-            target,
-            to,
-            suspected,
-        });
+        cx.push(Output::Ping { seq, target, to });
     }
 
     /// Returns a contested member, or else the next live member of the round. Starts a new round
@@ -226,10 +225,10 @@ impl Detector {
     }
 
     /// Ends the probe at its deadline. Returns the member if it has not answered, unless it becomes
-    /// [overdue](overdue) first, which `may_wait` allows.
+    /// [overdue](overdue) first.
     pub(crate) fn end_probe(
         &mut self,
-        may_wait: bool,
+        is_large: bool,
         members: &Members,
         cx: &mut Cx,
     ) -> Option<Silent> {
@@ -272,25 +271,30 @@ impl Detector {
         }
         let refused = probe.refused.len() >= MIN_REFUSALS;
         cx.counters.refused_probes += u64::from(refused);
-        // A refused connection or a claim from another address shows that this is no pause. The cluster
-        // also has to see all members behind a firewall, or one of them would look like an isolated crash.
-        let may_be_paused = !probe.stream_refused && !record.is_claimed();
-        let may_answer_soon = may_be_paused && record.state() == State::Alive;
-        let is_in_doubt = overdue::may_be_network(&probe, site, may_wait, cx);
-        let is_overdue = may_answer_soon && (may_wait || is_in_doubt);
+        // The member has restarted or refuted during the repeats, so their silence must not count against it.
+        if probe.repeats > 0 && record.incarnation != probe.incarnation {
+            return None;
+        }
+        let is_in_doubt = overdue::may_be_network(&probe, site, is_large, cx);
+        let is_overdue = probe.may_be_answered_soon(record) && is_in_doubt;
         // No helper has answered either, so this node may be cut off. Towards another site the census waits as long as the
         // suspicion does, because its pings and their acks would fill the link after a brief fault.
         if probe.nacks == 0 && (site == cx.site || !is_overdue) {
             self.begin_census(probe.slot, members, cx);
         }
         if is_overdue {
-            self.await_late_ack(probe.slot, record.incarnation, probe.seq, is_in_doubt, cx);
+            self.await_late_ack(&probe, members, cx);
             return None;
         }
+        // A refusal shortens the timeout by itself. A small cluster times a suspicion from when each node learns of it.
+        let overdue_for = match is_large && !probe.stream_refused {
+            true => self.credit_for(probe.time_of_repeats(members, cx), members),
+            false => Duration::ZERO,
+        };
         Some(Silent {
             slot: probe.slot,
             refused,
-            overdue_for: Duration::ZERO,
+            overdue_for,
         })
     }
 

@@ -1,12 +1,7 @@
-//! Members that have missed a probe, and get a little longer to answer before they are suspected.
+//! Members whose probe the network may have failed, and that get longer to answer before they are suspected.
 //!
-//! In a large cluster some member is always pausing. A suspicion and its refutation each cost a packet per
-//! node, so the prober first keeps pinging on its own. These pings carry no accusation, so a member that
-//! answers in time has nothing to refute. The wait counts towards the suspicion's timeout, unless the prober
-//! may be the one that is cut off.
-//!
-//! A small cluster waits only if the network may have failed the probe. All nodes would otherwise suspect the members behind a
-//! link that was down for a second, and the gossip of that would fill the link when it returns.
+//! All nodes would otherwise suspect the members behind a link that was down for a second, and those suspicions would fill the
+//! link when it returns. The prober keeps pinging such a member, and goes on with its other probes.
 
 use core::time::Duration;
 
@@ -36,8 +31,8 @@ pub(super) struct Overdue {
     incarnation: u32,
     /// The number of the failed probe, so that a late ack to that counts as well.
     seq: u32,
-    /// Whether the network may have failed that probe.
-    is_in_doubt: bool,
+    /// The time between two of its pings.
+    spacing: Duration,
     pings: u32,
     next: Instant,
 }
@@ -45,29 +40,36 @@ pub(super) struct Overdue {
 /// Returns `true` if the network may have failed the probe of a member in `site`.
 pub(super) fn may_be_network(probe: &Probe, site: Site, is_large_cluster: bool, cx: &Cx) -> bool {
     let silent_helpers = probe.nacks_expected - probe.nacks;
-    // Within a site, one helper may be sick for a reason of its own, and the normal wait of a large cluster is long enough.
+    // Within a site, one helper may be sick for a reason of its own, and the repeats of a large cluster have waited long enough.
     let lacks_witnesses = match site == cx.site {
         true => silent_helpers > 1 && !is_large_cluster,
         false => silent_helpers > 0,
     };
-    cx.tree && lacks_witnesses || cx.has_just_returned(probe.slot)
+    // A suspicion in a large cluster costs two broadcasts and a ping from every node. Where a full link has lost the pings,
+    // that would keep it full and cause the next one.
+    let is_link_full = is_large_cluster && cx.is_congested(site);
+    cx.tree && lacks_witnesses || is_link_full || cx.has_just_returned(probe.slot)
 }
 
 impl Detector {
-    /// Keeps pinging a member whose probe, with the number `seq`, has failed.
-    pub(super) fn await_late_ack(
-        &mut self,
-        slot: Slot,
-        incarnation: u32,
-        seq: u32,
-        is_in_doubt: bool,
-        cx: &mut Cx,
-    ) {
+    /// Returns the part of a wait before a suspicion that counts towards its timeout.
+    pub(super) fn credit_for(&self, wait: Duration, members: &Members) -> Duration {
+        // A node in poor health may be the one that is cut off. With many suspects all nodes are, so health says nothing.
+        let has_many_suspects = !are_few(members.table().count(State::Suspect));
+        match self.health() == 0 || has_many_suspects {
+            true => wait,
+            false => Duration::ZERO,
+        }
+    }
+
+    /// Keeps pinging a member whose probe has failed.
+    pub(super) fn await_late_ack(&mut self, probe: &Probe, members: &Members, cx: &mut Cx) {
+        let wait = members.overdue_time(cx) * SLOWDOWN_IF_IN_DOUBT;
         self.overdue.push(Overdue {
-            slot,
-            incarnation,
-            seq,
-            is_in_doubt,
+            slot: probe.slot,
+            incarnation: probe.incarnation,
+            seq: probe.seq,
+            spacing: wait.saturating_sub(probe.time_of_repeats(members, cx)) / PINGS,
             pings: 0,
             next: cx.now,
         });
@@ -97,31 +99,19 @@ impl Detector {
                 continue;
             }
             if overdue.pings >= PINGS {
-                if overdue.is_in_doubt && Site::at(record.profile.position) != cx.site {
+                if Site::at(record.profile.position) != cx.site {
                     self.begin_census(overdue.slot, members, cx);
                 }
-                // The wait counts towards the timeout, unless this node is in poor health and may
-                // be the one that is cut off. With many suspects all nodes are, so health says nothing.
-                let has_many_suspects = !are_few(members.table().count(State::Suspect));
-                let counts = self.health() == 0 || has_many_suspects;
                 return Some(Silent {
                     slot: overdue.slot,
                     refused: false,
-                    overdue_for: match counts {
-                        true => members.overdue_time(cx),
-                        false => Duration::ZERO,
-                    },
+                    overdue_for: self.credit_for(members.overdue_time(cx), members),
                 });
             }
             cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));
             overdue.pings += 1;
-            let mut wait = members.overdue_time(cx) + members.lag(overdue.slot, cx) / 2;
-            if overdue.is_in_doubt || cx.is_congested(Site::at(record.profile.position)) {
-                // A suspicion costs two broadcasts and a ping from every node. Where a full link has lost the pings, that would
-                // keep it full and cause the next one.
-                wait *= SLOWDOWN_IF_IN_DOUBT;
-            }
-            overdue.next = cx.now + wait / PINGS;
+            let lag = members.lag(overdue.slot, cx) * SLOWDOWN_IF_IN_DOUBT / 2;
+            overdue.next = cx.now + overdue.spacing + lag / PINGS;
             self.overdue.push(overdue);
         }
         self.watch_overdue(cx);

@@ -6,9 +6,8 @@ use crate::Config;
 use crate::Lifeguard;
 use crate::Name;
 use crate::Versions;
-use crate::context::delay::Place;
 use crate::membership::table::Table;
-use crate::membership::table::record::Record;
+use crate::membership::table::record::{Record, State};
 use crate::paths::Arrival;
 
 /// Returns a table with this node and one peer.
@@ -47,8 +46,7 @@ fn a_probe_succeeds_with_a_timely_ack_and_fails_without_one() {
             assert!(matches!(acked, Acked::Direct { slot: 1, .. }));
         } else {
             cx.now = cx.timers.at(Timer::ProbeTimeout);
-            let tried = detector.ask_helpers(&members, &mut cx);
-            assert_eq!(tried.map(|(seq, _)| seq), Some(seq), "over a stream, too");
+            detector.ask_helpers(&members, &mut cx);
             cx.now = cx.timers.at(Timer::ProbeEnd);
         }
         let failed = detector.end_probe(false, &members, &mut cx);
@@ -84,13 +82,18 @@ fn in_an_outage_only_a_late_ack_delays_the_next_probe() {
     assert_eq!([1, 900].map(interval_after), [1, 17]);
 }
 
-/// Returns after how many seconds an overdue member is suspected, if it is.
-fn seconds_overdue(prepare: impl Fn(&mut Detector, &Members, &mut Cx)) -> Option<u64> {
+/// Returns after how many seconds an overdue member is suspected, if it is. Its probe has found it at this `incarnation`.
+fn seconds_overdue(incarnation: u32, answers: bool) -> Option<u64> {
     let (mut cx, members) = (Cx::alone(Config::lan()), two());
     let mut detector = Detector::new(&cx.params, [1; 32]);
     let began = cx.now;
-    detector.await_late_ack(1, 1, 7, false, &mut cx);
-    prepare(&mut detector, &members, &mut cx);
+    detector.begin_probe(&members, &mut cx);
+    let mut probe = detector.take_probe(&mut cx).expect("it has a peer");
+    probe.incarnation = incarnation;
+    detector.await_late_ack(&probe, &members, &mut cx);
+    if answers {
+        detector.on_ack(probe.seq, Arrival::default(), &members, &mut cx);
+    }
     while cx.timers.is_set(Timer::Overdue) {
         cx.now = cx.timers.at(Timer::Overdue);
         if detector.expire_overdue(&members, &mut cx).is_some() {
@@ -101,17 +104,9 @@ fn seconds_overdue(prepare: impl Fn(&mut Detector, &Members, &mut Cx)) -> Option
 }
 
 #[test]
-fn one_ack_spares_an_overdue_member_and_a_congested_site_gives_it_longer() {
-    assert_eq!(seconds_overdue(|_, _, _| {}), Some(1));
-    let answered = seconds_overdue(|detector, members, cx| {
-        detector.on_ack(7, Arrival::default(), members, cx);
-    });
-    assert_eq!(answered, None);
-    let congested = seconds_overdue(|_, _, cx| {
-        let other = SocketAddr::from(([10, 0, 0, 3], 7946));
-        cx.on_queue(Place::untagged(other), cx.params.probe_timeout);
-    });
-    assert_eq!(congested, Some(3));
+fn one_ack_spares_an_overdue_member() {
+    assert_eq!(seconds_overdue(1, false), Some(3));
+    assert_eq!(seconds_overdue(1, true), None);
 }
 
 /// Fails a probe among six members, for which this many of the three helpers send a nack. Returns `true` if the member is
@@ -120,7 +115,8 @@ fn is_suspected_with(nacks: usize, detector: &mut Detector, cx: &mut Cx) -> bool
     let members = table_of(6);
     cx.tree = true;
     detector.begin_probe(&members, cx);
-    let (seq, _) = detector.ask_helpers(&members, cx).expect("it dials too");
+    detector.ask_helpers(&members, cx);
+    let seq = detector.probe.as_ref().expect("it has peers").seq;
     (0..nacks).for_each(|_| detector.on_nack(seq, cx));
     detector.end_probe(false, &members, cx).is_some()
 }
@@ -158,33 +154,72 @@ fn a_census_waits_if_the_link_to_another_site_may_have_failed() {
     assert_eq!([None, Some(Site::at(u64::MAX))].map(wait_from), [0, 3]);
 }
 
-#[test]
-fn with_a_low_budget_a_second_ping_precedes_the_helpers() {
+/// Returns what a probe does at each of its timeouts, if nothing answers.
+fn steps(is_large: bool, prepare: impl Fn(&mut Cx)) -> Vec<Step> {
     let (mut cx, members) = (Cx::alone(Config::lan()), two());
     cx.tree = true;
+    prepare(&mut cx);
     let mut detector = Detector::new(&cx.params, [1; 32]);
-    let mut asks_at_once = |cx: &mut Cx| {
-        detector.begin_probe(&members, cx);
-        let at_once = detector.may_ask_helpers(&members, cx);
-        assert!(
-            at_once || detector.may_ask_helpers(&members, cx),
-            "they always follow"
-        );
-        at_once
+    detector.begin_probe(&members, &mut cx);
+    let mut steps = Vec::new();
+    while steps.last() != Some(&Step::AskHelpers) && steps.len() < 10 {
+        cx.now = cx.timers.at(Timer::ProbeTimeout);
+        steps.push(detector.on_timeout(is_large, &members, &mut cx));
+    }
+    steps
+}
+
+fn lose_packet(cx: &mut Cx) {
+    cx.on_lost_packet(SocketAddr::from(([10, 0, 0, 3], 7946)));
+}
+
+fn move_to_other_site(cx: &mut Cx) {
+    cx.site = Site::at(u64::MAX);
+}
+
+fn empty_budget(cx: &mut Cx) {
+    cx.spend(cx.site, 10_000);
+}
+
+#[test]
+fn a_small_cluster_repeats_a_ping_only_if_a_link_may_have_lost_it_or_the_budget_is_low() {
+    assert_eq!(steps(false, |_| ()), [Step::AskHelpers]);
+    for prepare in [lose_packet, move_to_other_site, empty_budget] {
+        assert_eq!(steps(false, prepare), [Step::Wait, Step::AskHelpers]);
+    }
+}
+
+#[test]
+fn a_large_cluster_asks_helpers_last_and_dials_early_only_within_the_site() {
+    use Step::{AskHelpers, Dial, Wait};
+    assert_eq!(steps(true, |_| ())[0], Dial);
+    assert_eq!(steps(true, lose_packet), [Wait, Dial, AskHelpers]);
+    for prepare in [move_to_other_site, empty_budget] {
+        assert_eq!(steps(true, prepare), [Wait, Wait, AskHelpers]);
+    }
+}
+
+#[test]
+fn the_repeats_of_a_large_cluster_count_as_silence_unless_the_member_has_run_meanwhile() {
+    let silence = |incarnation| {
+        let (mut cx, members) = (Cx::alone(Config::lan()), two());
+        cx.tree = true;
+        let mut detector = Detector::new(&cx.params, [1; 32]);
+        detector.begin_probe(&members, &mut cx);
+        detector.probe.as_mut().expect("it has a peer").incarnation = incarnation;
+        while detector.on_timeout(true, &members, &mut cx) != Step::AskHelpers {}
+        // The nack of a helper shows that this node is healthy.
+        let probe = detector.probe.as_mut().expect("it has not ended");
+        (probe.nacks_expected, probe.nacks) = (1, 1);
+        let silent = detector.end_probe(true, &members, &mut cx);
+        silent.map(|it| it.overdue_for.as_millis())
     };
-    assert_eq!(
-        [(); 4].map(|()| asks_at_once(&mut cx)),
-        [true, true, true, false]
-    );
+    assert_eq!([1, 0].map(silence), [Some(1_333), None]);
 }
 
 #[test]
 fn an_overdue_member_that_has_raised_its_incarnation_is_not_suspected() {
-    let outdated = seconds_overdue(|detector, _, cx| {
-        detector.forget(1);
-        detector.await_late_ack(1, 0, 7, false, cx);
-    });
-    assert_eq!(outdated, None);
+    assert_eq!(seconds_overdue(0, false), None);
 }
 
 #[test]
@@ -193,7 +228,8 @@ fn the_helpers_of_a_probe_are_refunded_if_the_member_stays_silent() {
     cx.tree = true;
     let mut detector = Detector::new(&cx.params, [1; 32]);
     detector.begin_probe(&members, &mut cx);
-    assert!(detector.may_ask_helpers(&members, &mut cx));
+    let step = detector.on_timeout(false, &members, &mut cx);
+    assert_eq!(step, Step::AskHelpers);
     assert!(detector.end_probe(false, &members, &mut cx).is_some());
     assert!(cx.counters.recovery_bytes > 0);
     assert_eq!(

@@ -3,7 +3,7 @@
 //! A forwarder can acknowledge a query and then fail to pass it on, and repair does not cover queries. A member that
 //! stays silent while others answer has probably not received it.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -15,7 +15,7 @@ use crate::context::budget::{PACKET_COST, Priority, Site};
 use crate::context::delay::Place;
 use crate::context::dest::{Dest, KeyChoice};
 use crate::context::outbox::Output;
-use crate::context::peer::Peer;
+use crate::context::peer::{Peer, PeerId};
 use crate::context::query::QueuedQuery;
 use crate::context::timers::Timer;
 use crate::member::Profile;
@@ -29,27 +29,39 @@ const REMINDER_ROUNDS: u32 = 3;
 /// The maximum number of members to which one query is resent.
 const MAX_REMINDED: usize = 64;
 
+/// A query that may have to be resent.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Reminder {
+    query: QueuedQuery,
+    /// The members to which it has been resent. Further copies would only wait in their links, and take the budget of others.
+    sent_to: BTreeSet<PeerId>,
+}
+
 /// The queries to resend, with their deadlines.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Reminders(VecDeque<(Instant, QueuedQuery)>);
+pub(super) struct Reminders(VecDeque<(Instant, Reminder)>);
 
 impl Reminders {
     /// Schedules a resend to silent members.
     pub(super) fn plan(&mut self, query: QueuedQuery, cx: &mut Cx) {
+        let sent_to = BTreeSet::new();
+        self.push(Reminder { query, sent_to }, cx);
+    }
+
+    fn push(&mut self, reminder: Reminder, cx: &mut Cx) {
         if self.0.len() < MAX_OPEN {
             // This stands in for repair, which follows the probes.
             let spreading = cx.params.gossip_interval * REMINDER_ROUNDS;
             let at = cx.now + spreading.min(cx.params.probe_interval);
-            self.0.push_back((at, query));
+            self.0.push_back((at, reminder));
             self.watch(cx);
         }
     }
 
-    fn take_due(&mut self, cx: &mut Cx) -> Option<QueuedQuery> {
-        let due = self.0.front().is_some_and(|(at, _)| *at <= cx.now);
-        let query = if due { self.0.pop_front() } else { None };
+    fn take_due(&mut self, cx: &mut Cx) -> Option<Reminder> {
+        let due = self.0.pop_front_if(|(at, _)| *at <= cx.now);
         self.watch(cx);
-        query.map(|(_, query)| query)
+        due.map(|(_, reminder)| reminder)
     }
 
     fn watch(&self, cx: &mut Cx) {
@@ -59,11 +71,11 @@ impl Reminders {
 }
 
 impl QueryHandler<'_> {
-    /// Returns the live targets that have not acknowledged a local query.
+    /// Returns the live targets that have neither acknowledged a local query, nor been reminded of it.
     ///
     /// If there are too many, those come first whose silence has no other explanation.
-    fn unacknowledged(&self, query: &QueuedQuery) -> Vec<Arc<Profile>> {
-        let key = query.key();
+    fn unacknowledged(&self, reminder: &Reminder) -> Vec<Arc<Profile>> {
+        let key = reminder.query.key();
         // A query is either a key operation or has targets, so one of the two is empty.
         let silent = self
             .state
@@ -72,6 +84,7 @@ impl QueryHandler<'_> {
             .chain(self.state.collectors.unacknowledged(key));
         let records = silent.filter_map(|name| self.members.named(name.into()));
         let mut live = Vec::from_iter(records.filter(|record| record.state().is_live()));
+        live.retain(|it| !reminder.sent_to.contains(&it.profile.id));
         live.sort_by_key(|it| {
             it.state() != State::Alive || self.broadcast.is_silent(it.profile.id)
         });
@@ -98,16 +111,19 @@ impl QueryHandler<'_> {
 
     /// Resends the queries that are due.
     pub(crate) fn remind(&mut self) {
-        while let Some(query) = self.state.reminders.take_due(self.cx) {
-            let query = Arc::new(query);
+        while let Some(mut reminder) = self.state.reminders.take_due(self.cx) {
+            let query = Arc::new(reminder.query.clone());
             let mut is_done = true;
-            for member in self.unacknowledged(&query) {
-                is_done &= self.remind_member(&member, &query);
+            for member in self.unacknowledged(&reminder) {
+                if self.remind_member(&member, &query) {
+                    reminder.sent_to.insert(member.id);
+                } else {
+                    is_done = false;
+                }
             }
             // Nothing else would bring the query to a member that has only seemed to be behind a queue.
             if !is_done {
-                let query = Arc::unwrap_or_clone(query);
-                self.state.reminders.plan(query, self.cx);
+                self.state.reminders.push(reminder, self.cx);
             }
         }
     }

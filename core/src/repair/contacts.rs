@@ -30,7 +30,10 @@ pub(super) struct Contacts {
 impl Contacts {
     #[inline]
     pub(super) fn on_checksums(&mut self, from: SocketAddr, cx: &Cx) {
-        self.latest = Some((from, cx.now));
+        // A late peer would not be asked for a repair, and must not take the place of one that would.
+        if cx.peer_delay(from).is_zero() {
+            self.latest = Some((from, cx.now));
+        }
     }
 
     /// Notes any message of repair.
@@ -76,7 +79,6 @@ impl RepairHandler<'_> {
                     seq: UNAWAITED_SEQ,
                     target: peer.profile.name.clone(),
                     to: self.cx.dest(&peer.profile),
-                    suspected: None,
                 });
             }
         }

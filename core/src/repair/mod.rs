@@ -91,6 +91,8 @@ struct Schedule {
     difference: [u32; 3],
     /// The comparisons in a row before which this node's checksum has changed.
     changes: u8,
+    /// When a comparison last found it changed.
+    changed_at: Instant,
     /// When repair resumes, unless the difference changes.
     stuck_until: Instant,
 }
@@ -189,10 +191,12 @@ impl Repair {
             }
             let schedule = &mut self.topics[topic as usize];
             let difference = [own, theirs, members];
-            schedule.changes = match schedule.difference[0] == own {
-                true => 0,
-                false => schedule.changes.saturating_add(1),
-            };
+            if schedule.difference[0] == own {
+                schedule.changes = 0;
+            } else {
+                schedule.changes = schedule.changes.saturating_add(1);
+                schedule.changed_at = cx.now;
+            }
             // A new difference may be repairable, even if the last one was not.
             if schedule.difference != difference {
                 schedule.difference = difference;

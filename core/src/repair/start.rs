@@ -11,8 +11,8 @@ use super::{RepairHandler, sites};
 use crate::context::budget::{PACKET_COST, Priority, Site};
 use crate::context::delay::Place;
 use crate::context::peer::Peer;
-use crate::member::Slot;
 use crate::member::release::{Release, advertised};
+use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::membership::table::record::Record;
 use crate::time::Instant;
@@ -70,10 +70,11 @@ impl RepairHandler<'_> {
             Some(it) if it > self.cx.params.probe_timeout => false,
             // Neighbours do not pass member updates on, so turns alone would leave most of a site waiting for those.
             Some(_) => has_turn || doubts_site || topic == Topic::Members,
-            // Any other packet may have waited in a queue, so its sender is the last resort. Late peers can hold up this node's
-            // own probes for many seconds, though.
+            // Any other packet may have waited in a queue, so its sender is the last resort. Late or silent peers can hold up
+            // this node's own probes for many seconds, though.
             None => {
-                topic != Topic::Members && (doubts_site || has_turn && self.cx.has_late_peers())
+                let is_held_up = self.cx.has_late_peers() || self.detector.health() > 0;
+                topic != Topic::Members && (doubts_site || has_turn && is_held_up)
             }
         };
         if may_ask {
@@ -89,10 +90,13 @@ impl RepairHandler<'_> {
     /// Under a steady load, checksums differ most of the time. An offer for each of those differences would make a lossy link
     /// carry most payloads once more for each member behind it.
     fn is_worth_offer(&self, topic: Topic, member: &Record) -> bool {
-        let never_asks = || advertised(member.profile.meta()).is_some_and(|it| it < ASKS_SINCE);
-        let keeps_changing = self.repair.topics[topic as usize].changes > 1;
+        let schedule = &self.repair.topics[topic as usize];
+        let is_at_rest = match self.cx.has_lost_packets() {
+            true => self.is_overdue(schedule.changed_at),
+            false => schedule.changes <= 1,
+        };
         // Members have no checksum while their batches are in flight.
-        topic == Topic::Members || !keeps_changing || never_asks()
+        topic == Topic::Members || is_at_rest || !asks_for_repairs(&member.profile)
     }
 
     /// Asks a peer for a summary. Within a site that does not wait for the budget, because it costs less than the floor.
@@ -149,4 +153,11 @@ impl RepairHandler<'_> {
         let far = slot.filter(|&slot| sites::is_far(slot, self.members, self.cx));
         far.is_none_or(|far| sites::has_turn(far, self.members, self.cx))
     }
+}
+
+/// Returns `false` for a release that relies on offers.
+///
+/// Releases before 0.1.4 advertise no number. Of those, 0.1.3 has the capabilities of a node that was built without one.
+fn asks_for_repairs(member: &Profile) -> bool {
+    advertised(member.meta()).map_or(member.batches, |release| release >= ASKS_SINCE)
 }

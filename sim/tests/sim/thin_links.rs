@@ -12,16 +12,20 @@ fn holds_in_seeds(text: &str, seeds: u64) {
     }
 }
 
-/// Two sites of 50 nodes send 20 events per second. Their `link` is cut for a second.
-fn recovers_from_cut(has_tags: bool, link: &str) {
+const BUSY: &str = "every = '50ms', event.payload = 400";
+const NEARLY_IDLE: &str = "every = '333ms', event.payload = 100";
+
+/// Two sites of these `sizes` carry a `load`. Their `link` is cut for a second.
+fn recovers_from_cut(sizes: [usize; 2], has_tags: bool, load: &str, link: &str) {
+    let (nodes, first) = (sizes[0] + sizes[1], sizes[0]);
     let text = format!(
         "lasts = '48s'
-        cluster = {{ nodes = 100, joined = true, region_tags = {has_tags} }}
-        network.regions = {{ nodes = [50, 50], distances = [['1ms', '10ms'], ['10ms', '1ms']] }}
-        work = [{{ every = '50ms', from = '10s', until = '47s', event.payload = 400 }}]
+        cluster = {{ nodes = {nodes}, joined = true, region_tags = {has_tags} }}
+        network.regions = {{ nodes = {sizes:?}, distances = [['1ms', '10ms'], ['10ms', '1ms']] }}
+        work = [{{ from = '10s', until = '47s', {load} }}]
         fault = [
-            {{ for = '48s', link = {{ side = '0..50', queue = 8000, {link} }} }},
-            {{ at = '25s', for = '1s', partition.side = '0..50' }},
+            {{ for = '48s', link = {{ side = '0..{first}', queue = 8000, {link} }} }},
+            {{ at = '25s', for = '1s', partition.side = '0..{first}' }},
         ]
         expect = {{ back_to_normal_within = '10s', taken_for_failed = 0 }}"
     );
@@ -29,14 +33,45 @@ fn recovers_from_cut(has_tags: bool, link: &str) {
 }
 
 #[test]
-fn bypasses_do_not_keep_a_short_queue_between_tagged_sites_full() {
-    recovers_from_cut(true, "bytes_per_second = 21000");
+fn bypasses_do_not_keep_a_lossy_link_between_tagged_sites_full() {
+    for link in [
+        "bytes_per_second = 21000",
+        "bytes_per_second = 21000, policer = true",
+    ] {
+        recovers_from_cut([50, 50], true, BUSY, link);
+    }
+}
+
+#[test]
+fn failed_probes_do_not_keep_a_link_between_nearly_idle_sites_full() {
+    for link in [
+        "bytes_per_second = 10000",
+        "bytes_per_second = 10000, policer = true",
+    ] {
+        recovers_from_cut([50, 50], true, NEARLY_IDLE, link);
+    }
+    recovers_from_cut([16, 54], true, NEARLY_IDLE, "bytes_per_second = 5400");
 }
 
 #[test]
 fn spare_copies_and_repairs_do_not_keep_a_lossy_link_between_untagged_sites_full() {
-    recovers_from_cut(false, "bytes_per_second = 125000");
-    recovers_from_cut(false, "bytes_per_second = 125000, policer = true");
+    for link in [
+        "bytes_per_second = 125000",
+        "bytes_per_second = 125000, policer = true",
+    ] {
+        recovers_from_cut([50, 50], false, BUSY, link);
+    }
+}
+
+#[test]
+fn polls_do_not_keep_a_policer_between_untagged_sites_full() {
+    let load = "every = '125ms', event.payload = 100";
+    recovers_from_cut(
+        [16, 54],
+        false,
+        load,
+        "bytes_per_second = 24000, policer = true",
+    );
 }
 
 /// The senders offer three times what the link carries, even if each event crossed it only once. Updates of members

@@ -9,6 +9,7 @@ use crate::broadcast::item::Item;
 use crate::context::Cx;
 use crate::context::budget::{POLLS_PER_ANSWER, POLLS_PER_DELIVERY, Priority, Site};
 use crate::context::delay::{Place, longest_prompt_wait, retry_margin};
+use crate::limits::SMALL_PACKET;
 use crate::time::Instant;
 
 /// Probe intervals after a timeout for which a link counts as lossy.
@@ -48,13 +49,7 @@ impl Link {
             false => Priority::Retry,
         };
         if !self.is_silent() {
-            // A new link's first poll is free. A small side of a partition has to poll nearly all
-            // members to find its own, and no budget could be that large. A link has only one first
-            // poll, and pays even for that if it crosses to another site or would wait in a queue.
-            let is_first_poll = || self.last_sent == Instant::ZERO && self.must_poll(cx);
-            let has_room =
-                || self.site() == cx.site && !cx.is_behind_queue(Place::of_link(&self.peer));
-            let is_free = !self.is_guess(next) || is_first_poll() && has_room();
+            let is_free = !self.is_guess(next) || self.is_trusted_with(next, cx);
             return (!is_free).then(retry);
         }
         // A peer that is silent too when it is to replace a forwarder is probably behind the same fault.
@@ -64,13 +59,26 @@ impl Link {
         }
     }
 
+    /// Returns `true` if the next packet is free although it is a guess, because its peer has shown no trouble.
+    ///
+    /// Sick members can keep the budget empty, and a small side of a partition has to poll nearly all members to find its own.
+    /// So a poll is free on a link within the site that has been neither late nor lossy, and so is the small guess that follows
+    /// its ack. Their acks would bring a refund anyway, and a timeout or a late ack ends this.
+    fn is_trusted_with(&self, next: &Item, cx: &Cx) -> bool {
+        self.site() == cx.site
+            && !cx.can_spare(self.site(), next.size)
+            && !self.has_timed_out_lately(cx)
+            && !cx.is_behind_queue(Place::of_link(&self.peer))
+            && (next.size <= SMALL_PACKET || self.must_poll(cx))
+    }
+
     /// Returns `true` if the next packet is to be a *poll*: an empty one, which only asks for an
     /// ack.
     ///
     /// A timeout does not prove a loss, so it leads to a probe, as in QUIC (RFC 9002, section 6.2).
     /// A copy of the payload would save a round trip if the first was lost, but doubles the load if
     /// that is only in a queue. A bypass takes that risk if its peer has just acknowledged a
-    /// packet, or while there is budget to spare.
+    /// packet, or while there is budget to spare. A small payload is its own poll.
     #[inline]
     pub(super) fn must_poll(&self, cx: &Cx) -> bool {
         let is_unproven = || {
@@ -78,7 +86,24 @@ impl Link {
             let size = self.queued_bytes.min(cx.packet_capacity);
             self.last_progress + timeout <= cx.now && !cx.can_spare(self.site(), size)
         };
-        self.is_silent() || self.queue.front().is_some_and(|it| self.is_guess(it)) && is_unproven()
+        let is_guess = || self.queue.front().is_some_and(|it| self.is_guess(it));
+        (self.is_silent() || is_guess() && is_unproven()) && !self.is_cheaper_than_poll(cx)
+    }
+
+    /// Returns `true` if the queued items are to be retransmitted without a poll.
+    ///
+    /// The poll and the retransmission each need a round trip without a loss. On a link that drops packets because it is
+    /// full, that takes more bytes than a few further copies of a small payload. Behind a cut the polls are cheaper, so only a
+    /// node that has lost packets tries more than one copy.
+    fn is_cheaper_than_poll(&self, cx: &Cx) -> bool {
+        let copies = if cx.has_lost_packets() {
+            BACKOFF_TIMEOUTS
+        } else {
+            1
+        };
+        self.queued_bytes <= SMALL_PACKET
+            && self.timeouts <= copies
+            && !self.queue.front().is_some_and(|item| item.is_guess)
     }
 
     /// Returns `true` if the ranges of a silent peer are to be covered in its place now.
@@ -86,14 +111,20 @@ impl Link {
     /// With budget to spare, one timeout is enough. Otherwise a poll has to fail too, which under packet loss saves most bypasses.
     /// The bypass of a bypass does not wait for that, because it begins with a poll itself.
     pub(super) fn should_bypass(&self, cx: &Cx) -> bool {
-        // Under heavy loss the peer is most likely running, and bypasses would take the budget that its polls need. A bypass into
-        // another site would also cross the very link that has just lost a packet.
-        if cx.sees_heavy_loss() || self.site() != cx.site {
+        // Under heavy loss the peer is most likely running, and bypasses would take the budget that its polls need.
+        if cx.sees_heavy_loss() {
             return self.is_failing();
         }
-        self.timeouts > 1
-            || self.queue.front().is_some_and(|item| item.is_guess)
-            || cx.can_afford(self.site(), Priority::Speculative)
+        let is_first_choice = self.queue.front().is_none_or(|item| !item.is_guess);
+        let has_budget = cx.can_afford(self.site(), Priority::Speculative);
+        // A bypass into another site crosses the very link that has just lost a packet. Without tags, losses and a low budget
+        // are the only sign of such a link. Updates of members do not wait, because they are rare and have a deadline.
+        let may_cross_full_link =
+            self.site() != cx.site || is_first_choice && !has_budget && cx.has_lost_packets();
+        if may_cross_full_link && !self.items().any(|item| item.has_range() && item.is_batch()) {
+            return self.is_failing();
+        }
+        self.timeouts > 1 || !is_first_choice || has_budget
     }
 
     /// Drops the copies that have waited for a poll and are only for this member, if they would cross a link that may be full.
@@ -138,7 +169,8 @@ impl Link {
         // Nor may retransmissions and their polls pay for each other. What a policer lets through takes the place of other
         // packets, so each loss would cause the next. A poll stands for the item that waits behind it.
         let payload = packet.items.last().or(self.queue.front());
-        if payload.is_some_and(|item| item.attempts > 1) {
+        let replaces_poll = packet.paid > 0 && !packet.items.is_empty();
+        if payload.is_some_and(|item| item.attempts > 1 + u8::from(replaces_poll)) {
             return;
         }
         if packet.paid > 0 {

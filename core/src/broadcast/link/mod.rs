@@ -17,6 +17,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::MAX_PIECE;
 use super::acks::{FILL_DELAY, MAX_DELAYED_ACKS};
 use super::congestion::{Flight, MAX_WINDOW, RoundTrip, Window};
 use super::item::Item;
@@ -150,7 +151,10 @@ impl Link {
             return;
         }
         self.queued_bytes += item.size;
-        self.queue.push_back(item);
+        // A guess can wait long for the budget, and must not hold up the first transmissions behind it.
+        let is_overtaken = |it: &&Item| !item.is_guess && it.is_guess && it.attempts == 0;
+        let overtaken = self.queue.iter().rev().take_while(is_overtaken).count();
+        self.queue.insert(self.queue.len() - overtaken, item);
     }
 
     /// Removes the items of a direct message, so that they are neither sent nor repeated.
@@ -218,11 +222,13 @@ impl Link {
             room
         };
         let (is_guess, is_poll) = (self.priority(cx).is_some(), self.must_poll(cx));
-        // A free packet ends before the first guess, which would otherwise evade the budget. The
+        // With jumbo frames, one lost guess would otherwise cost several times the whole budget.
+        let room = if is_guess { room.min(MAX_PIECE) } else { room };
+        // A free packet takes no further guess, which would evade the budget. The
         // first item may exceed the room, or a large one would block the queue.
         while !is_poll
             && let Some(next) = self.queue.front()
-            && (is_guess || !self.is_guess(next))
+            && (is_guess || items.is_empty() || !self.is_guess(next))
             && (items.is_empty() || (size + next.size <= room && items.len() < MAX_PACKET_ITEMS))
             && let Some(mut item) = self.queue.pop_front()
         {
@@ -274,6 +280,10 @@ impl Link {
         let has_left_path = |detour| flight.sent <= detour && detour < self.last_sent;
         if !self.last_detour.is_some_and(has_left_path) {
             self.measure(flight, cx);
+        }
+        // A peer that was only late would have acknowledged an earlier packet first.
+        if self.is_silent() && flight.sent >= self.last_timeout {
+            cx.on_lost_packet(self.peer.dest.addr);
         }
         self.timeouts = 0;
         self.is_bypassed = false;

@@ -8,6 +8,9 @@ use crate::{Config, Name, Versions};
 
 const ROOM: usize = 1_000;
 
+/// An item of this size is too large to be its own poll.
+const SIZE: usize = SMALL_PACKET + 1;
+
 /// Returns a link that has sent an item in the packets with these numbers. All but the last have timed out.
 fn link_after(packets: &[u32], cx: &mut Cx) -> Link {
     let name = Name::new("peer").expect("a valid name");
@@ -15,7 +18,7 @@ fn link_after(packets: &[u32], cx: &mut Cx) -> Link {
     let mut peer = Peer::member(&Profile::new(name, addr, Versions::CURRENT, &[]), cx);
     peer.legacy = None;
     let mut link = Link::new(peer, cx);
-    link.push(Item::new([0; 10].into(), 10, cx.now), cx);
+    link.push(Item::new([0; SIZE].into(), SIZE, cx.now), cx);
     for &seq in packets {
         if let Some(timeout) = link.timeout_at(cx) {
             cx.now = timeout;
@@ -104,7 +107,7 @@ fn only_an_ack_without_a_queue_refunds_a_poll() {
 fn items_that_were_lost_together_twice_are_sent_in_small_packets() {
     let mut cx = Cx::alone(Config::lan());
     let mut link = link_after(&[], &mut cx);
-    link.push(Item::new([0; 450].into(), 450, cx.now), &mut cx);
+    link.push(Item::new([0; 10].into(), 10, cx.now), &mut cx);
     for seq in [1, 3] {
         assert_eq!(link.transmit(seq, ROOM, &mut cx).len(), 2);
         cx.now = link.timeout_at(&cx).expect("a packet is in flight");
@@ -179,15 +182,12 @@ fn with_a_low_budget_a_bypass_begins_with_a_poll_unless_its_peer_has_just_answer
 }
 
 #[test]
-fn only_the_first_poll_of_a_new_link_within_the_site_is_free() {
-    let priority = |is_new, is_within_site| {
+fn without_a_budget_only_a_peer_of_this_site_that_has_lost_nothing_gets_a_free_poll() {
+    let priority = |packets: &[u32], is_within_site| {
         let mut cx = Cx::alone(Config::lan());
         cx.now = Instant::from_millis(60_000);
-        let mut link = link_after(&[1], &mut cx);
+        let mut link = link_after(packets, &mut cx);
         ack(&mut link, 1, &mut cx);
-        if is_new {
-            link = Link::new(link.peer, &cx);
-        }
         cx.site = if is_within_site {
             link.site()
         } else {
@@ -198,9 +198,9 @@ fn only_the_first_poll_of_a_new_link_within_the_site_is_free() {
         push_bypass(&mut link, &mut cx);
         link.priority(&cx)
     };
-    assert_eq!(priority(true, true), None);
-    assert_eq!(priority(true, false), Some(Priority::Retry));
-    assert_eq!(priority(false, true), Some(Priority::Retry));
+    assert_eq!(priority(&[1], true), None);
+    assert_eq!(priority(&[1], false), Some(Priority::Retry));
+    assert_eq!(priority(&[1, 2], true), Some(Priority::Retry));
 }
 
 #[test]
@@ -265,4 +265,70 @@ fn a_forwarder_in_another_site_is_bypassed_only_once_it_keeps_failing() {
     assert!(is_bypassed(&[1], true));
     assert!(!is_bypassed(&[1, 2, 3], false));
     assert!(is_bypassed(&[1, 2, 3, 4], false));
+}
+
+#[test]
+fn a_small_payload_is_its_own_poll_once_or_while_packets_get_lost() {
+    let items_sent = |has_lost_packets| {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = Link::new(link_after(&[], &mut cx).peer, &cx);
+        if has_lost_packets {
+            cx.on_lost_packet(link.peer.dest.addr);
+        }
+        link.push(Item::new([0; 10].into(), 10, cx.now), &mut cx);
+        [1, 2, 3, 4, 5].map(|seq| {
+            let items = link.transmit(seq, ROOM, &mut cx).len();
+            cx.now = link.timeout_at(&cx).expect("a packet is in flight");
+            link.expire(&mut Vec::new(), &mut cx);
+            items
+        })
+    };
+    assert_eq!(items_sent(false), [1, 1, 0, 0, 0]);
+    assert_eq!(items_sent(true), [1, 1, 1, 1, 0]);
+}
+
+#[test]
+fn the_ack_of_a_poll_shows_a_loss_and_a_late_ack_does_not() {
+    let shows_loss = |seq| {
+        let mut cx = Cx::alone(Config::lan());
+        let began = cx.now;
+        let mut link = link_after(&[1, 2], &mut cx);
+        let (sent, acked) = (if seq == 1 { began } else { cx.now }, cx.now);
+        link.on_ack(seq, Flight { sent, acked }, &mut cx);
+        cx.has_lost_packets()
+    };
+    assert_eq!([1, 2].map(shows_loss), [false, true]);
+}
+
+#[test]
+fn a_guess_that_waits_for_the_budget_holds_up_no_first_transmission() {
+    let mut cx = Cx::alone(Config::lan());
+    let mut link = Link::new(link_after(&[], &mut cx).peer, &cx);
+    cx.site = Site::at(!link.peer.position);
+    empty_budget(&link, &mut cx);
+    push_bypass(&mut link, &mut cx);
+    assert!(link.ready_at(ROOM, &cx) > Some(cx.now));
+    link.push(Item::new([1; 10].into(), 10, cx.now), &mut cx);
+    assert!(link.ready_at(ROOM, &cx) <= Some(cx.now));
+    assert_eq!(link.transmit(1, ROOM, &mut cx).len(), 1);
+}
+
+#[test]
+fn large_payloads_that_are_lost_leave_the_budget_for_a_poll() {
+    for is_guess in [true, false] {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = Link::new(link_after(&[], &mut cx).peer, &cx);
+        cx.site = link.site();
+        for _ in 0..16 {
+            let mut item = Item::new([0; 500].into(), 500, cx.now);
+            (item.is_guess, item.is_sent_once) = (is_guess, !is_guess);
+            link.push(item, &mut cx);
+        }
+        // Its peer has just answered, so the packet needs no poll.
+        link.last_progress = cx.now;
+        assert!(!link.transmit(1, 9_000, &mut cx).is_empty());
+        cx.now = link.timeout_at(&cx).expect("a packet is in flight");
+        link.expire(&mut Vec::new(), &mut cx);
+        assert!(cx.can_afford(link.site(), Priority::Retry));
+    }
 }

@@ -5,6 +5,7 @@
 //!
 //! - `records`: the late peers, and the sites
 //! - `ailing`: this node's own health, and what members declare of theirs
+//! - `losses`: the sign of a full link that delays nothing
 //! - `network`: a full link to only a part of a site
 //! - `spared`: the members that are not behind such a link
 //! - `warnings`: the delay of such a link that other nodes have measured
@@ -16,6 +17,7 @@
 mod ailing;
 mod allowance;
 mod key;
+mod losses;
 mod network;
 mod pings;
 mod records;
@@ -130,6 +132,8 @@ pub(crate) struct Delays {
     ailing: Ailing,
     /// When an ack last arrived in time.
     prompt_at: Instant,
+    /// When the latest lost packet ceases to count.
+    lossy_until: Instant,
     relays: SharedDelay,
     pub(crate) pings: TimedPings,
 }

@@ -89,9 +89,14 @@ impl Cx {
         }
         let records = &self.delays.records;
         let shown = records.of_part_of_site(region, self.now);
-        match records.has_warning_of(region, self.now) {
+        let delay = match records.has_warning_of(region, self.now) {
             true => shown.max(self.delay_of_warning()),
             false => shown,
+        };
+        // A few members with thin uplinks look like a full link too. A fixed detection time has no room to wait for them.
+        match self.params.suspicion_max_mult {
+            0 => delay.min(self.params.probe_interval),
+            _ => delay,
         }
     }
 

@@ -14,12 +14,24 @@ use crate::context::outbox::Output;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
+use crate::wire::message::RawName;
 
 /// The nodes that notify a suspect besides its prober, on average. If it is cut off from half of the cluster, all of them
 /// miss it once in 3,000 times.
 const MESSENGERS: u64 = 16;
 
 impl Members {
+    /// Returns the incarnation of a member, if it is a suspect.
+    #[inline]
+    pub(crate) fn suspected_incarnation(&self, name: RawName<'_>) -> Option<u32> {
+        // Every ping asks, and usually there is no suspect.
+        if self.table.count(State::Suspect) == 0 {
+            return None;
+        }
+        let suspect = self.named(name).filter(|it| it.state() == State::Suspect);
+        suspect.map(|it| it.incarnation)
+    }
+
     /// Sends a new suspect its suspicion, if this node is its accuser or one of its messengers.
     ///
     /// A messenger pays for that and for the refutation, because many suspects at once may be behind a full link.

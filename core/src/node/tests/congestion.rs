@@ -67,3 +67,19 @@ fn a_member_that_a_query_has_missed_is_reminded_although_many_suspects_are_silen
     let is_query = |(at, event): &(usize, Event)| *at == 99 && matches!(event, Event::Query(_));
     assert!(cluster.events.iter().any(is_query));
 }
+
+#[test]
+fn a_silent_member_is_reminded_once_although_another_has_to_wait_for_a_queue() {
+    let mut cluster = cluster();
+    stop_probes(&mut cluster);
+    cluster.down.extend([10, 20]);
+    let params = QueryParams {
+        request_ack: true,
+        ..QueryParams::default()
+    };
+    let (now, node) = (cluster.now, &mut cluster.nodes[0]);
+    node.cx.on_wait_on_detour(Place::untagged(addr(20)), SECOND);
+    node.query("load", b"", &params, now).unwrap();
+    cluster.run(3 * SECOND);
+    assert_eq!(cluster.nodes[0].counters().reminders, 1);
+}

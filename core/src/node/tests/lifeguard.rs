@@ -156,7 +156,6 @@ fn pings_of_a_suspect_use_up_no_transmissions_of_its_suspicion() {
             seq,
             target: name(2),
             to: node.cx.dest(&suspect.profile),
-            suspected: Some(1),
         });
     }
     while !matches!(node.poll_action(&mut Vec::new()), Action::Wait(_)) {}

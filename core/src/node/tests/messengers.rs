@@ -88,3 +88,22 @@ fn a_node_that_hears_of_a_suspicion_passes_it_to_the_suspect_if_its_budget_allow
         assert_eq!(notifications(node), Vec::from_iter(expected));
     }
 }
+
+#[test]
+fn any_ping_makes_a_suspect_refute() {
+    let mut cluster = cluster();
+    stop_probes(&mut cluster);
+    // Without a budget, this node does not notify the suspect.
+    let node = &mut cluster.nodes[0];
+    node.cx.spend(node.cx.site, 10_000);
+    receive(&mut cluster, 0, &[7], SUSPICION);
+    cluster.run(SECOND / 10);
+    assert!(cluster.nodes[0].member("node-7").unwrap().suspected());
+
+    let node = &mut cluster.nodes[0];
+    let suspect = node.members.named((&name(7)).into()).unwrap();
+    let (seq, to) = (node.cx.take_seq(), node.cx.dest(&suspect.profile));
+    node.cx.ping(seq, &name(7), to);
+    cluster.run(SECOND / 10);
+    assert!(!cluster.nodes[0].member("node-7").unwrap().suspected());
+}

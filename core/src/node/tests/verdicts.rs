@@ -345,8 +345,8 @@ fn a_node_that_stalls_during_the_last_round_repeats_it() {
 }
 
 #[test]
-fn a_member_that_answers_soon_after_a_failed_probe_is_not_suspected() {
-    for (silence_lasts, is_suspected) in [(SECOND / 2, false), (3 * SECOND, true)] {
+fn a_member_that_answers_soon_after_a_missed_ping_is_not_suspected() {
+    for (silence_lasts, is_suspected) in [(5 * SECOND / 2, false), (4 * SECOND, true)] {
         let config = Config {
             stream_ping: false,
             ..Config::lan()
@@ -354,7 +354,11 @@ fn a_member_that_answers_soon_after_a_failed_probe_is_not_suspected() {
         let mut cluster = cluster_with(|n, it| *it = node(n, config.clone(), 1, it.cx.now));
         silence(&mut cluster, 7);
         cluster.nodes[7].cx.timers.stop(Timer::Probe);
-        while total(&cluster, |it| it.failed_probes) == 0 {
+        let is_probing = |node: &Node| {
+            let slot = node.members.table().find((&name(7)).into());
+            slot.is_some_and(|slot| node.detector.probes(slot))
+        };
+        while !cluster.nodes.iter().any(is_probing) {
             cluster.run(SECOND / 10);
         }
         cluster.run(silence_lasts);

@@ -19,7 +19,7 @@ use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::order::Order;
-use crate::membership::table::record::State;
+use crate::membership::table::record::{Record, State};
 use crate::time::Instant;
 use crate::wire::message::PathBody;
 
@@ -116,6 +116,21 @@ impl Paths {
     pub(crate) fn on_silent(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
         if !self.blames_loss(cx) {
             self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
+        }
+    }
+
+    /// Looks for a path to a peer that has missed the repeats of a ping. Those stand for the first round, which tests only
+    /// the direct path.
+    pub(crate) fn on_missed_repeats(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
+        // A link between sites, or one that loses packets, is more likely full than cut.
+        let is_near = |it: &&Record| Site::at(it.profile.position) == cx.site;
+        if let Some(record) = members.get(peer).filter(is_near)
+            && !cx.has_lost_packets()
+            && self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx)
+            && let Some(search) = self.searches.get_mut(&record.profile.addr)
+        {
+            search.round = 1;
+            cx.counters.path_searches += 1;
         }
     }
 
@@ -279,11 +294,11 @@ impl Paths {
         if search.tests_site(cx) {
             self.try_third_site(search, members, cx);
         }
-        // A brief cut between two sites makes a peer of every node time out at once. Their relayed challenges would fill the
-        // link when it returns, so the direct one is awaited first. The same holds if the search has waited so long for the
-        // budget that its fault may be over.
+        // A brief cut makes a peer of every node time out at once. Their relayed challenges would fill the link when it
+        // returns, so the direct one is awaited first if the search crosses sites or packets get lost. The same holds if it
+        // has waited so long for the budget that its fault may be over.
         let is_stale = cx.now.since(search.due) > cx.params.probe_interval;
-        let may_be_brief = search.site != cx.site || is_stale;
+        let may_be_brief = search.site != cx.site || cx.has_lost_packets() || is_stale;
         let awaits_direct = search.round == 0 && may_be_brief && !self.has_detours();
         // Relays are most of the cost, so without a detour they get only what the budget can spare. The first round has waited
         // for that.
