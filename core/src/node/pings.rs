@@ -1,7 +1,6 @@
 //! Input from pings and acks, which also carry checksums, coordinates and signs of delay.
 
 use core::net::SocketAddr;
-use core::time::Duration;
 
 use super::Node;
 use crate::context::dest::{Dest, given_or};
@@ -11,7 +10,7 @@ use crate::membership::table::record::Record;
 use crate::probe::{Acked, round_trips};
 use crate::transport::UNAWAITED_SEQ;
 use crate::wire::Wire;
-use crate::wire::message::{Ack, HopAck, IndirectPing, Ping};
+use crate::wire::message::{Ack, HopAck, IndirectPing, Ping, Topic};
 
 impl Node {
     #[inline]
@@ -112,15 +111,7 @@ impl Node {
                     self.on_checksums(theirs, |members| members.get(slot));
                 }
             }
-            Acked::Census { slot } => {
-                self.paths.prefer_relay(slot);
-                // Most probes of a minority fail, so its witnesses are the peers that it can repair from.
-                if let Some(theirs) = checksums {
-                    self.repair_handler()
-                        .on_probe_ack(theirs, slot, Duration::ZERO);
-                }
-                return;
-            }
+            Acked::Census { slot } => return self.paths.prefer_relay(slot),
             Acked::Direct { slot, sent } => {
                 self.members.on_probe_answered(slot);
                 self.members.on_answer(slot, &mut self.cx);
@@ -159,8 +150,10 @@ impl Node {
                     if round_trip <= self.cx.params.probe_timeout {
                         self.cx.on_lost_packet(from);
                     }
-                    // Under heavy loss most probes end here, and repair would hardly ever begin.
-                    if let Some(theirs) = checksums {
+                    // Under heavy loss most probes end here, and repair would hardly ever begin. So do those at the
+                    // end of a partition, though, when a push/pull is about to bring the members.
+                    if let Some(mut theirs) = checksums {
+                        theirs.topics[Topic::Members as usize] = 0;
                         self.repair_handler().on_probe_ack(theirs, slot, round_trip);
                     }
                 }
