@@ -78,7 +78,7 @@ impl Link {
     /// A timeout does not prove a loss, so it leads to a probe, as in QUIC (RFC 9002, section 6.2).
     /// A copy of the payload would save a round trip if the first was lost, but doubles the load if
     /// that is only in a queue. A bypass takes that risk if its peer has just acknowledged a
-    /// packet, or while there is budget to spare. A small payload is its own poll.
+    /// packet, or while there is budget to spare. A small payload can be its own poll.
     #[inline]
     pub(super) fn must_poll(&self, cx: &Cx) -> bool {
         let is_unproven = || {
@@ -94,15 +94,11 @@ impl Link {
     ///
     /// The poll and the retransmission each need a round trip without a loss. On a link that drops packets because it is
     /// full, that takes more bytes than a few further copies of a small payload. Behind a cut the polls are cheaper, so only a
-    /// node that has lost packets tries more than one copy.
+    /// node that has lost packets does this.
     fn is_cheaper_than_poll(&self, cx: &Cx) -> bool {
-        let copies = if cx.has_lost_packets() {
-            BACKOFF_TIMEOUTS
-        } else {
-            1
-        };
-        self.queued_bytes <= SMALL_PACKET
-            && self.timeouts <= copies
+        cx.has_lost_packets()
+            && self.queued_bytes <= SMALL_PACKET
+            && !self.is_failing()
             && !self.queue.front().is_some_and(|item| item.is_guess)
     }
 

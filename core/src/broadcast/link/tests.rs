@@ -268,7 +268,7 @@ fn a_forwarder_in_another_site_is_bypassed_only_once_it_keeps_failing() {
 }
 
 #[test]
-fn a_small_payload_is_its_own_poll_once_or_while_packets_get_lost() {
+fn a_small_payload_is_its_own_poll_only_while_packets_get_lost() {
     let items_sent = |has_lost_packets| {
         let mut cx = Cx::alone(Config::lan());
         let mut link = Link::new(link_after(&[], &mut cx).peer, &cx);
@@ -283,7 +283,7 @@ fn a_small_payload_is_its_own_poll_once_or_while_packets_get_lost() {
             items
         })
     };
-    assert_eq!(items_sent(false), [1, 1, 0, 0, 0]);
+    assert_eq!(items_sent(false), [1, 0, 0, 0, 0]);
     assert_eq!(items_sent(true), [1, 1, 1, 1, 0]);
 }
 
