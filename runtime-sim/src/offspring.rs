@@ -18,8 +18,12 @@ const THIS_THREAD: &str = "/proc/thread-self";
 /// The highest number. With one more, all of the signals would be blocked.
 const LAST_NUMBER: u32 = (1 << 10) - 2;
 
-/// The position of the blocked signals in a thread's `stat`, among the fields that follow its name.
+/// The positions of the flags and the blocked signals in a thread's `stat`, among the fields that follow its name.
+const FLAGS_FIELD: usize = 6;
 const BLOCKED_FIELD: usize = 29;
+
+/// The flag of a thread that has ended, which Linux calls `PF_EXITING`.
+const HAS_ENDED: u64 = 0x4;
 
 static PARENTS: Mutex<Parents> = Mutex::new(Parents {
     latest: 0,
@@ -110,14 +114,18 @@ struct Marks {
 }
 
 impl Marks {
+    /// Returns `None` for a thread that has ended. `/proc` still lists one for a moment after `join` has returned.
     fn of(thread: &Path) -> Option<Self> {
         let stat = fs::read(thread.join("stat")).ok()?;
         let stat = String::from_utf8_lossy(&stat);
         let (name, fields) = stat.split_once('(')?.1.rsplit_once(')')?;
-        let blocked = fields.split_whitespace().nth(BLOCKED_FIELD)?;
+        let field = |nth| fields.split_whitespace().nth(nth)?.parse::<u64>().ok();
+        if field(FLAGS_FIELD)? & HAS_ENDED != 0 {
+            return None;
+        }
         Some(Self {
             name: name.to_owned(),
-            in_signals: signals::number_in(blocked.parse().ok()?),
+            in_signals: signals::number_in(field(BLOCKED_FIELD)?),
         })
     }
 
