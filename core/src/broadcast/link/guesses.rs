@@ -81,13 +81,16 @@ impl Link {
     /// packet, or while there is budget to spare. A small payload can be its own poll.
     #[inline]
     pub(super) fn must_poll(&self, cx: &Cx) -> bool {
-        let is_unproven = || {
-            let timeout = self.round_trip.timeout(retry_margin(cx));
-            let size = self.queued_bytes.min(cx.packet_capacity);
-            self.last_progress + timeout <= cx.now && !cx.can_spare(self.site(), size)
+        let is_unproven =
+            || self.last_progress + self.round_trip.timeout(retry_margin(cx)) <= cx.now;
+        let size = self.queued_bytes.min(cx.packet_capacity);
+        // A request for repair can list thousands of members. A whole window of it would be lost if the peer has moved.
+        let is_costly = |next: &Item| {
+            self.is_guess(next) && !cx.can_spare(self.site(), size)
+                || next.is_sent_once && self.queued_bytes > cx.packet_capacity
         };
-        let is_guess = || self.queue.front().is_some_and(|it| self.is_guess(it));
-        (self.is_silent() || is_guess() && is_unproven()) && !self.is_cheaper_than_poll(cx)
+        let is_risky = || self.queue.front().is_some_and(is_costly) && is_unproven();
+        (self.is_silent() || is_risky()) && !self.is_cheaper_than_poll(cx)
     }
 
     /// Returns `true` if the queued items are to be retransmitted without a poll.
@@ -115,8 +118,7 @@ impl Link {
         let has_budget = cx.can_afford(self.site(), Priority::Speculative);
         // A bypass into another site crosses the very link that has just lost a packet. Without tags, losses and a low budget
         // are the only sign of such a link. Updates of members do not wait, because they are rare and have a deadline.
-        let may_cross_full_link =
-            self.site() != cx.site || is_first_choice && !has_budget && cx.has_lost_packets();
+        let may_cross_full_link = self.site() != cx.site || !has_budget && cx.has_lost_packets();
         if may_cross_full_link && !self.items().any(|item| item.has_range() && item.is_batch()) {
             return self.is_failing();
         }

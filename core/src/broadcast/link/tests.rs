@@ -332,3 +332,44 @@ fn large_payloads_that_are_lost_leave_the_budget_for_a_poll() {
         assert!(cx.can_afford(link.site(), Priority::Retry));
     }
 }
+
+/// Returns an idle link with this many pieces of a message that is not retransmitted.
+fn link_with_unrepeated(pieces: usize, cx: &mut Cx) -> Link {
+    let mut link = link_after(&[1], cx);
+    ack(&mut link, 1, cx);
+    cx.now = cx.now + Duration::from_secs(5);
+    for _ in 0..pieces {
+        let mut item = Item::new([0; ROOM].into(), ROOM, cx.now);
+        item.is_sent_once = true;
+        link.push(item, cx);
+    }
+    link
+}
+
+#[test]
+fn a_request_of_many_packets_waits_for_the_ack_of_a_poll() {
+    let mut cx = Cx::alone(Config::lan());
+    let mut link = link_with_unrepeated(1, &mut cx);
+    assert_eq!(link.transmit(2, ROOM, &mut cx).len(), 1);
+
+    let mut link = link_with_unrepeated(10, &mut cx);
+    assert!(link.transmit(2, ROOM, &mut cx).is_empty());
+    assert_eq!(link.ready_at(ROOM, &cx), None);
+    ack(&mut link, 2, &mut cx);
+    assert_eq!(link.transmit(3, ROOM, &mut cx).len(), 1);
+}
+
+#[test]
+fn a_lost_request_is_counted_in_full_and_leaves_budget_for_polls() {
+    let mut cx = Cx::alone(Config::lan());
+    let mut link = link_with_unrepeated(10, &mut cx);
+    link.transmit(2, ROOM, &mut cx);
+    ack(&mut link, 2, &mut cx);
+    for seq in 3..13 {
+        link.transmit(seq, ROOM, &mut cx);
+    }
+    cx.now = link.timeout_at(&cx).expect("packets are in flight");
+    link.expire(&mut Vec::new(), &mut cx);
+    assert_eq!(cx.counters.recovery_bytes, 10 * ROOM as u64);
+    assert!(cx.affordable_at(link.site(), Priority::Retry) <= cx.now + Duration::from_secs(2));
+}

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use super::{BACKOFF_TIMEOUTS, Link, REPEATED_LOSSES, is_large};
 use crate::broadcast::item::Reclaimed;
 use crate::context::Cx;
-use crate::context::budget::Priority;
 use crate::context::delay::{Place, TIMEOUT_MARGIN, retry_margin};
 use crate::limits::LIFETIME_PROBES;
 use crate::time::Instant;
@@ -85,9 +84,8 @@ impl Link {
                 reclaimed.extend(item.reclaim(position));
             }
             if item.is_sent_once {
-                // Only its start was paid for. The rest makes the next one wait, if the path keeps losing them. A large
-                // one must not leave a debt of minutes, in which no link could send a poll.
-                cx.try_spend(self.site(), Priority::Evidence, item.size);
+                // Only its start was paid for. The rest makes the next one wait, if the path keeps losing them.
+                cx.write_off(self.site(), item.size);
             } else if item.attempts < MAX_ATTEMPTS {
                 self.queued_bytes += item.size;
                 self.queue.push_front(item);

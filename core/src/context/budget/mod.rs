@@ -236,6 +236,15 @@ impl Cx {
         is_affordable
     }
 
+    /// Counts bytes that were sent for free and have been lost, and charges them unless the budget is already low.
+    ///
+    /// A few large messages would otherwise leave a debt of minutes, in which no link could send a poll.
+    pub(crate) fn write_off(&mut self, site: Site, bytes: usize) {
+        if !self.try_spend(site, Priority::Evidence, bytes) {
+            self.counters.recovery_bytes += bytes as u64;
+        }
+    }
+
     /// Returns what a guess has cost, because it was right and has met no queue.
     pub(crate) fn refund(&mut self, site: Site, bytes: usize) {
         self.counters.recovery_bytes_refunded += bytes as u64;
