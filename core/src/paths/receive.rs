@@ -156,11 +156,12 @@ impl Paths {
         }
         let own_route = self.routes.get(addr);
         // Confirmations add packets to every challenge, so they need a sign of a one-way fault: a
-        // lasting detour at this node, or a search whose earlier rounds have all failed.
+        // lasting detour at this node, a search whose earlier rounds have all failed, or that each
+        // of the two is searching for the other.
         let may_be_one_way = if is_direct {
             self.is_partitioned()
         } else {
-            is_last
+            is_last || self.searches.contains_key(&addr)
         };
         let relay = (!is_direct).then_some(message.sender.name);
         let confirmation = Load::answer(PathBody::Confirmation { relay }, message);

@@ -295,10 +295,11 @@ impl Paths {
             self.try_third_site(search, members, cx);
         }
         // A brief cut makes a peer of every node time out at once. Their relayed challenges would fill the link when it
-        // returns, so the direct one is awaited first if the search crosses sites or packets get lost. The same holds if it
-        // has waited so long for the budget that its fault may be over.
+        // returns, so the direct one is awaited first if the search crosses sites, or if losses or several suspects point to
+        // such a link. The same holds if it has waited so long for the budget that its fault may be over.
         let is_stale = cx.now.since(search.due) > cx.params.probe_interval;
-        let may_be_brief = search.site != cx.site || cx.has_lost_packets() || is_stale;
+        let has_sign_of_link = cx.has_lost_packets() || members.table().count(State::Suspect) > 1;
+        let may_be_brief = search.site != cx.site || has_sign_of_link || is_stale;
         let awaits_direct = search.round == 0 && may_be_brief && !self.has_detours();
         // Relays are most of the cost, so without a detour they get only what the budget can spare. The first round has waited
         // for that.
