@@ -10,7 +10,7 @@ use crate::membership::table::record::Record;
 use crate::probe::{Acked, round_trips};
 use crate::transport::UNAWAITED_SEQ;
 use crate::wire::Wire;
-use crate::wire::message::{Ack, HopAck, IndirectPing, Ping, Topic};
+use crate::wire::message::{Ack, HopAck, IndirectPing, Ping};
 
 impl Node {
     #[inline]
@@ -150,10 +150,8 @@ impl Node {
                     if round_trip <= self.cx.params.probe_timeout {
                         self.cx.on_lost_packet(from);
                     }
-                    // Under heavy loss most probes end here, and repair would hardly ever begin. So do those at the
-                    // end of a partition, though, when a push/pull is about to bring the members.
-                    if let Some(mut theirs) = checksums {
-                        theirs.topics[Topic::Members as usize] = 0;
+                    // Under heavy loss most probes end here, and repair would hardly ever begin.
+                    if let Some(theirs) = checksums {
                         self.repair_handler().on_probe_ack(theirs, slot, round_trip);
                     }
                 }

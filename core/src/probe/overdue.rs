@@ -45,10 +45,10 @@ pub(super) fn may_be_network(probe: &Probe, site: Site, is_large_cluster: bool, 
         true => silent_helpers > 1 && !is_large_cluster,
         false => silent_helpers > 0,
     };
-    // A suspicion in a large cluster costs two broadcasts and a ping from every node. Where a full link has lost the pings,
-    // that would keep it full and cause the next one.
-    let is_link_full = is_large_cluster && cx.is_congested(site);
-    cx.tree && lacks_witnesses || is_link_full || cx.has_just_returned(probe.slot)
+    // A suspicion and its refutation have to reach every node. Where a full link has lost the pings, they would keep it
+    // full and cause the next one. Plain SWIM keeps its pace.
+    let is_link_full = cx.params.lifeguard.probe && cx.is_congested(site);
+    cx.tree && (lacks_witnesses || is_link_full) || cx.has_just_returned(probe.slot)
 }
 
 impl Detector {
