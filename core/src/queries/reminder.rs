@@ -26,7 +26,7 @@ use crate::wire::message::Payload;
 /// The gossip intervals after which a query should have reached all members.
 const REMINDER_ROUNDS: u32 = 3;
 
-/// The maximum number of members to which one query is resent.
+/// The most members to which one query is resent at once. The others follow in later rounds.
 const MAX_REMINDED: usize = 64;
 
 /// A query that may have to be resent.
@@ -113,15 +113,16 @@ impl QueryHandler<'_> {
     pub(crate) fn remind(&mut self) {
         while let Some(mut reminder) = self.state.reminders.take_due(self.cx) {
             let query = Arc::new(reminder.query.clone());
-            let mut is_done = true;
-            for member in self.unacknowledged(&reminder) {
+            let silent = self.unacknowledged(&reminder);
+            let mut is_done = silent.len() < MAX_REMINDED;
+            for member in silent {
                 if self.remind_member(&member, &query) {
                     reminder.sent_to.insert(member.id);
                 } else {
                     is_done = false;
                 }
             }
-            // Nothing else would bring the query to a member that has only seemed to be behind a queue.
+            // Nothing else would bring the query to a member that has had no turn, or has only seemed to be behind a queue.
             if !is_done {
                 self.state.reminders.push(reminder, self.cx);
             }

@@ -46,14 +46,16 @@ fn under_heavy_loss_a_missed_probe_begins_no_search() {
     }
 }
 
-#[test]
-fn a_member_that_a_query_has_missed_is_reminded_although_many_suspects_are_silent_too() {
+/// Returns `true` if the last of 100 members gets a query whose broadcast is lost, while most others are down.
+fn reminds_last_member(are_suspects: bool) -> bool {
     let mut cluster = cluster_of(100, |_, _| ());
     stop_probes(&mut cluster);
-    let suspects = Vec::from_iter(10..90);
-    cluster.down.extend(&suspects);
-    let suspicion = crate::batch::codec::Update::SuspectOfRoot(1);
-    batches::receive(&mut cluster, 0, &suspects, suspicion);
+    let down = Vec::from_iter(10..90);
+    cluster.down.extend(&down);
+    if are_suspects {
+        let suspicion = crate::batch::codec::Update::SuspectOfRoot(1);
+        batches::receive(&mut cluster, 0, &down, suspicion);
+    }
     // Only the requester reaches this member, whose name comes last.
     cluster.sever(99..100, 1..99);
     let params = QueryParams {
@@ -65,7 +67,17 @@ fn a_member_that_a_query_has_missed_is_reminded_although_many_suspects_are_silen
     cluster.nodes[0].broadcast = Default::default();
     cluster.run(3 * SECOND);
     let is_query = |(at, event): &(usize, Event)| *at == 99 && matches!(event, Event::Query(_));
-    assert!(cluster.events.iter().any(is_query));
+    cluster.events.iter().any(is_query)
+}
+
+#[test]
+fn a_member_that_a_query_has_missed_is_reminded_although_many_suspects_are_silent_too() {
+    assert!(reminds_last_member(true));
+}
+
+#[test]
+fn a_member_that_a_query_has_missed_is_reminded_although_many_unsuspected_ones_are_silent_too() {
+    assert!(reminds_last_member(false));
 }
 
 #[test]
