@@ -115,14 +115,21 @@ impl Link {
             return self.is_failing();
         }
         let is_first_choice = self.queue.front().is_none_or(|item| !item.is_guess);
-        let has_budget = cx.can_afford(self.site(), Priority::Speculative);
-        // A bypass into another site crosses the very link that has just lost a packet. Without tags, losses and a low budget
-        // are the only sign of such a link. Updates of members do not wait, because they are rare and have a deadline.
-        let may_cross_full_link = self.site() != cx.site || !has_budget && cx.has_lost_packets();
-        if may_cross_full_link && !self.items().any(|item| item.has_range() && item.is_batch()) {
+        // A bypass into another site crosses the very link that has just lost a packet. Without tags, losses are the only sign
+        // of such a link. A bypass may then get no refund, and one that runs out of budget halfway would lose its range.
+        let is_risky =
+            self.site() != cx.site || cx.has_lost_packets() && !self.can_spare_bypass(cx);
+        // Updates of members do not wait, because they are rare and have a deadline.
+        if is_risky && !self.items().any(|item| item.has_range() && item.is_batch()) {
             return self.is_failing();
         }
-        self.timeouts > 1 || !is_first_choice || has_budget
+        self.timeouts > 1 || !is_first_choice || cx.can_afford(self.site(), Priority::Speculative)
+    }
+
+    /// Returns `true` if half of the budget would be left after a copy of everything that the peer has to forward.
+    pub(super) fn can_spare_bypass(&self, cx: &Cx) -> bool {
+        let forwarded = self.items().filter(|item| item.has_range());
+        cx.can_spare(self.site(), forwarded.map(|item| item.size).sum())
     }
 
     /// Drops the copies that have waited for a poll and are only for this member, if they would cross a link that may be full.

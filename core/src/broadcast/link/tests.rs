@@ -268,6 +268,27 @@ fn a_forwarder_in_another_site_is_bypassed_only_once_it_keeps_failing() {
 }
 
 #[test]
+fn while_packets_get_lost_a_bypass_waits_if_it_would_use_up_the_budget() {
+    let is_bypassed = |pieces: usize, has_losses: bool| {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = link_after(&[], &mut cx);
+        cx.site = link.site();
+        if has_losses {
+            cx.on_lost_packet(link.peer.dest.addr);
+        }
+        let mut piece = Item::new([0; ROOM].into(), ROOM, cx.now);
+        piece.members = 10;
+        (0..pieces).for_each(|_| link.push(piece.clone(), &mut cx));
+        link.transmit(1, ROOM, &mut cx);
+        cx.now = link.timeout_at(&cx).expect("a packet is in flight");
+        link.expire(&mut Vec::new(), &mut cx);
+        link.is_bypassed
+    };
+    assert!(is_bypassed(1, true) && is_bypassed(9, false));
+    assert!(!is_bypassed(9, true));
+}
+
+#[test]
 fn a_small_payload_is_its_own_poll_only_while_packets_get_lost() {
     let items_sent = |has_lost_packets| {
         let mut cx = Cx::alone(Config::lan());

@@ -77,12 +77,7 @@ impl Link {
             }
             lost.extend(packet.items);
         }
-        let position = self.peer.position;
-        for mut item in lost.into_iter().rev() {
-            // The peer answers, but its path may drop all large packets.
-            if item.attempts >= REPEATED_LOSSES && self.losses >= REPEATED_LOSSES {
-                reclaimed.extend(item.reclaim(position));
-            }
+        for item in lost.into_iter().rev() {
             if item.is_sent_once {
                 // Only its start was paid for. The rest makes the next one wait, if the path keeps losing them.
                 cx.write_off(self.site(), item.size);
@@ -92,6 +87,18 @@ impl Link {
             } else {
                 cx.counters.link_drops += 1;
             }
+        }
+        // The peer answers, but its path may drop all large packets. Ordinary loss looks the same at first, so a bypass that
+        // would use up the budget waits for as many losses again.
+        if self.losses >= 2 * REPEATED_LOSSES
+            || self.losses >= REPEATED_LOSSES && self.can_spare_bypass(cx)
+        {
+            let position = self.peer.position;
+            let repeated = self
+                .queue
+                .iter_mut()
+                .filter(|it| it.attempts >= REPEATED_LOSSES);
+            reclaimed.extend(repeated.filter_map(|item| item.reclaim(position)));
         }
         if self.is_silent() && !self.is_bypassed && self.should_bypass(cx) {
             self.is_bypassed = true;
