@@ -96,6 +96,10 @@ impl Item {
         Payload::decode(&self.payload).is_some_and(|it| it.is_batch())
     }
 
+    pub(super) fn is_query(&self) -> bool {
+        matches!(Payload::decode(&self.payload), Some(Payload::Query(_)))
+    }
+
     /// Returns true if checksums would reveal that a peer lacks this payload.
     pub(super) fn can_be_repaired(&self) -> bool {
         matches!(

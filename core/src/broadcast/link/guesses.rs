@@ -144,7 +144,9 @@ impl Link {
             && !cx.can_afford(self.site(), Priority::Speculative);
         let is_spare = |item: &Item| {
             let is_extra = item.is_bypass || item.is_reclaimed;
-            is_far && item.is_guess || leaves_to_repair && is_extra && item.can_be_repaired()
+            // Repair does not cover queries.
+            is_far && item.is_guess && !item.is_query()
+                || leaves_to_repair && is_extra && item.can_be_repaired()
         };
         self.queue
             .retain(|item| item.has_range() || !is_spare(item));

@@ -3,8 +3,8 @@ use core::net::SocketAddr;
 use super::*;
 use crate::context::budget::{Priority, Site};
 use crate::member::Profile;
-use crate::wire::message::Payload;
-use crate::{Config, Name, Versions};
+use crate::wire::message::{Filters, Payload, Query};
+use crate::{Config, LamportTime, Name, QueryFlags, Versions};
 
 const ROOM: usize = 1_000;
 
@@ -243,6 +243,37 @@ fn a_lossy_link_with_a_low_budget_leaves_a_spare_copy_to_repair() {
     };
     assert_eq!(copies_left(true, false), 0);
     assert_eq!([copies_left(true, true), copies_left(false, false)], [1, 1]);
+}
+
+#[test]
+fn a_copy_for_another_site_is_left_to_repair_after_a_poll_unless_it_is_a_query() {
+    let copies_left = |payload: Payload<'_>| {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = link_after(&[], &mut cx);
+        cx.site = Site::at(!link.peer.position);
+        link.queue[0].payload = payload.encode().into();
+        link.queue[0].is_guess = true;
+        link.transmit(1, ROOM, &mut cx);
+        lose_payload(&mut link, 2, &mut cx);
+        link.items().count()
+    };
+    let keys = Payload::ClusterKeys {
+        from: "peer".into(),
+        changes: &[],
+    };
+    let query = Payload::Query(Query {
+        ltime: LamportTime::new(1),
+        id: 1,
+        source: SocketAddr::from(([10, 0, 0, 1], 7946)),
+        source_name: "requester".into(),
+        filters: Filters::Native(&[]),
+        flags: QueryFlags::ACK,
+        relay_factor: 0,
+        timeout: Duration::from_secs(15),
+        name: "load",
+        payload: b"",
+    });
+    assert_eq!([keys, query].map(copies_left), [0, 1]);
 }
 
 #[test]
