@@ -229,8 +229,7 @@ impl Broadcast {
                 .or_else(find_failed)
             && let Some(record) = members.get(slot)
         {
-            let seq = cx.take_seq();
-            cx.ping(seq, &record.profile.name, cx.dest(&record.profile));
+            cx.test_delay(&record.profile);
         }
         for mut item in acked.items {
             self.count_ack(&item);

@@ -27,6 +27,7 @@ use serde::{Deserialize, Serialize};
 
 use self::budget::{Budgets, Site};
 use self::delay::Delays;
+use self::delay::pings::Purpose;
 use self::dest::Dest;
 use self::outbox::{Outbox, Output};
 use self::partition::Partition;
@@ -36,7 +37,7 @@ use crate::action::{CommandId, Outcome};
 use crate::config::Params;
 use crate::error::CommandError;
 use crate::event::Event;
-use crate::member::{Name, Slot, UNTAGGED, name_hash};
+use crate::member::{Name, Profile, Slot, UNTAGGED, name_hash};
 use crate::stats::Counters;
 use crate::time::Instant;
 
@@ -175,6 +176,13 @@ impl Cx {
             target: target.clone(),
             to,
         });
+    }
+
+    /// Pings a member only to measure its round trip.
+    pub(crate) fn test_delay(&mut self, member: &Profile) {
+        let seq = self.take_seq();
+        self.ping(seq, &member.name, self.dest(member));
+        self.delays.pings.mark(Purpose::Delay);
     }
 
     pub(crate) fn event(&mut self, event: Event) {

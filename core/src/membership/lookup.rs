@@ -93,8 +93,7 @@ impl Members {
         };
         let mut members = self.table.iter().map(|(_, record)| &record.profile);
         if let Some(peer) = members.find(|member| member.addr == addr) {
-            let seq = cx.take_seq();
-            cx.ping(seq, &peer.name, cx.dest(peer));
+            cx.test_delay(peer);
         }
     }
 
@@ -110,8 +109,7 @@ impl Members {
                 && slot != cx.me
                 && cx.try_to_test_member(Place::of_member(&member.profile))
             {
-                let seq = cx.take_seq();
-                cx.ping(seq, &member.profile.name, cx.dest(&member.profile));
+                cx.test_delay(&member.profile);
             }
         }
     }

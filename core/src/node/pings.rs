@@ -3,6 +3,7 @@
 use core::net::SocketAddr;
 
 use super::Node;
+use crate::context::delay::pings::Purpose;
 use crate::context::dest::{Dest, given_or};
 use crate::context::outbox::Output;
 use crate::membership::same_endpoint;
@@ -96,8 +97,10 @@ impl Node {
             .detector
             .on_ack(ack.seq, arrival, &self.members, &mut self.cx);
         if !matches!(acked, Acked::Direct { .. }) && arrival.is_direct() {
-            self.detector
-                .time_ack(ack.seq, from, &mut self.members, &mut self.cx);
+            let Self { cx, members, .. } = self;
+            if self.detector.time_ack(ack.seq, from, members, cx) == Some(Purpose::Delay) {
+                return;
+            }
         }
         match acked {
             // The round trip of a detour says nothing about the distance.

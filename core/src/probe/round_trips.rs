@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use super::Detector;
 use crate::context::Cx;
+use crate::context::delay::pings::Purpose;
 use crate::context::delay::{Place, Seen};
 use crate::member::Profile;
 use crate::membership::Members;
@@ -20,13 +21,12 @@ pub(crate) fn on_probe_ack(member: &Profile, round_trip: Duration, cx: &mut Cx) 
 #[inline]
 fn on_round_trip(member: &Profile, round_trip: Duration, cx: &mut Cx) {
     if cx.on_round_trip(Place::of_member(member), round_trip, Seen::Nothing) {
-        let seq = cx.take_seq();
-        cx.ping(seq, &member.name, cx.dest(member));
+        cx.test_delay(member);
     }
 }
 
 impl Detector {
-    /// Notes any other ack that has come directly, even if nothing waits for it any more.
+    /// Notes any other ack that has come directly, even if nothing waits for it any more. Returns the purpose of its ping.
     #[inline(never)]
     pub(crate) fn time_ack(
         &mut self,
@@ -34,25 +34,16 @@ impl Detector {
         from: SocketAddr,
         members: &mut Members,
         cx: &mut Cx,
-    ) {
-        let Some(ping) = cx.delays.pings.on_ack(seq, from) else {
-            return;
-        };
-        let Some(slot) = members.table().find((&ping.target).into()) else {
-            return;
-        };
+    ) -> Option<Purpose> {
+        let ping = cx.delays.pings.on_ack(seq, from)?;
+        let slot = members.table().find((&ping.target).into())?;
         let round_trip = cx.now.since(ping.sent);
         let is_late = round_trip > cx.params.probe_timeout;
         if is_late {
             self.census.take_if(|census| !census.on_late_ack(slot));
         }
-        let Some(record) = members
-            .get(slot)
-            .filter(|record| record.profile.addr == from)
-        else {
-            return;
-        };
-        if is_late && ping.is_for_peer {
+        let record = members.get(slot).filter(|it| it.profile.addr == from)?;
+        if is_late && ping.purpose == Purpose::ForPeer {
             cx.on_late_helped_ack(Place::of_member(&record.profile), round_trip);
         } else if is_late || !ping.is_repeated {
             // The ack of a repeated ping may answer an earlier copy, and only seem prompt (Karn's
@@ -64,5 +55,6 @@ impl Detector {
         if cx.params.lifeguard.suspicion {
             members.on_answer(slot, cx);
         }
+        Some(ping.purpose)
     }
 }

@@ -19,7 +19,7 @@ mod allowance;
 mod key;
 mod losses;
 mod network;
-mod pings;
+pub(crate) mod pings;
 mod records;
 mod relays;
 mod spared;

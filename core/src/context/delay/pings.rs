@@ -28,8 +28,18 @@ pub(crate) struct TimedPing {
     pub(crate) sent: Instant,
     /// Whether it was sent before. An ack may then have taken longer than it seems (Karn's rule).
     pub(crate) is_repeated: bool,
-    /// Whether another node has asked for it.
-    pub(crate) is_for_peer: bool,
+    pub(crate) purpose: Purpose,
+}
+
+/// Why a ping was sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Purpose {
+    /// This node wants to know whether the member is running.
+    Liveness,
+    /// Another node has asked for it.
+    ForPeer,
+    /// Only its round trip matters, so no other part waits for the ack.
+    Delay,
 }
 
 impl TimedPings {
@@ -58,14 +68,14 @@ impl TimedPings {
             target: target.clone(),
             sent,
             is_repeated: false,
-            is_for_peer: false,
+            purpose: Purpose::Liveness,
         });
     }
 
-    /// Notes that another node has asked for the latest ping.
-    pub(crate) fn mark_for_peer(&mut self) {
+    /// Sets the purpose of the latest ping.
+    pub(crate) fn mark(&mut self, purpose: Purpose) {
         if let Some(ping) = self.0.back_mut() {
-            ping.is_for_peer = true;
+            ping.purpose = purpose;
         }
     }
 

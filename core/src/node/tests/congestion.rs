@@ -46,6 +46,19 @@ fn under_heavy_loss_a_missed_probe_begins_no_search() {
     }
 }
 
+#[test]
+fn the_ack_that_shows_a_late_peer_to_be_prompt_again_is_not_counted_as_dropped() {
+    let mut cluster = cluster();
+    stop_probes(&mut cluster);
+    let node = &mut cluster.nodes[0];
+    let late = node.members.named((&name(20)).into()).unwrap();
+    crate::probe::round_trips::on_probe_ack(&late.profile, SECOND, &mut node.cx);
+    assert!(node.cx.has_late_peers());
+    cluster.run(SECOND);
+    assert!(!cluster.nodes[0].cx.has_late_peers());
+    assert_eq!(cluster.nodes[0].counters().dropped_stale_acks, 0);
+}
+
 /// Returns `true` if the last of 100 members gets a query whose broadcast is lost, while most others are down.
 fn reminds_last_member(are_suspects: bool) -> bool {
     let mut cluster = cluster_of(100, |_, _| ());
