@@ -59,8 +59,8 @@ fn the_ack_that_shows_a_late_peer_to_be_prompt_again_is_not_counted_as_dropped()
     assert_eq!(cluster.nodes[0].counters().dropped_stale_acks, 0);
 }
 
-/// Returns `true` if the last of 100 members gets a query whose broadcast is lost, while most others are down.
-fn reminds_last_member(are_suspects: bool) -> bool {
+/// Returns `true` if the last of 100 members gets a query whose broadcast is lost `within` a time, while most others are down.
+fn reminds_last_member(are_suspects: bool, within: Duration) -> bool {
     let mut cluster = cluster_of(100, |_, _| ());
     stop_probes(&mut cluster);
     let down = Vec::from_iter(10..90);
@@ -78,19 +78,20 @@ fn reminds_last_member(are_suspects: bool) -> bool {
     let now = cluster.now;
     cluster.nodes[0].query("load", b"", &params, now).unwrap();
     cluster.nodes[0].broadcast = Default::default();
-    cluster.run(3 * SECOND);
+    cluster.run(within);
     let is_query = |(at, event): &(usize, Event)| *at == 99 && matches!(event, Event::Query(_));
     cluster.events.iter().any(is_query)
 }
 
 #[test]
 fn a_member_that_a_query_has_missed_is_reminded_although_many_suspects_are_silent_too() {
-    assert!(reminds_last_member(true));
+    // Suspects come last, so the first round is enough.
+    assert!(reminds_last_member(true, SECOND));
 }
 
 #[test]
 fn a_member_that_a_query_has_missed_is_reminded_although_many_unsuspected_ones_are_silent_too() {
-    assert!(reminds_last_member(false));
+    assert!(reminds_last_member(false, 3 * SECOND));
 }
 
 #[test]

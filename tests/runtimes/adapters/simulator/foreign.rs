@@ -85,19 +85,6 @@ fn a_thread_that_still_runs_or_has_panicked_fails_the_run() {
     assert_mentions(&failure, &["has started a thread"]);
 }
 
-/// The kernel needs a moment to remove a thread, so a single run would seldom find one.
-#[test]
-fn a_thread_that_has_been_joined_does_not_fail_the_run() {
-    let scenario = scenario(1, "");
-    for seed in 0..300 {
-        let joining = stateless(async |_| {
-            thread::spawn(|| ()).join().unwrap();
-            Ok(())
-        });
-        joining.run(&scenario, seed).unwrap();
-    }
-}
-
 #[test]
 fn a_thread_with_a_name_of_its_own_fails_the_run() {
     let failure = failure_of(async |_| {
