@@ -337,8 +337,10 @@ fn schedule(link: &mut Link, cx: &mut Cx) {
         return cx.push(Output::Transmit(link.peer.id));
     }
     // An ack can shorten the timeout of an older packet to one that has passed.
-    let timeout_at = link.timeout_at(cx).map(|at| at.max(cx.now));
-    let first = ready_at.into_iter().chain(timeout_at).min();
+    let expiries = [link.timeout_at(cx), link.bypass_at(cx)]
+        .into_iter()
+        .flatten();
+    let first = expiries.map(|at| at.max(cx.now)).chain(ready_at).min();
     link.due = first.unwrap_or(Instant::FAR_FUTURE);
     cx.timers.set_earlier(Timer::Link, link.due);
 }

@@ -37,6 +37,30 @@ fn a_query_reaches_the_members_behind_a_forwarder_that_has_just_become_lossy() {
     holds(text, 10);
 }
 
+/// The polls of the dead members use up the budget, and repair does not cover queries.
+#[test]
+fn a_short_query_gets_past_dead_forwarders_in_another_site() {
+    let text = "lasts = '18s'
+        cluster = { nodes = 48, joined = true, region_tags = true }
+        config.profile = 'local'
+        network.regions = { nodes = [24, 24], distances = [['1ms', '14ms'], ['14ms', '1ms']] }
+        expect = { pairs = true, pairs_within = '10s' }
+        work = [{ every = '250ms', until = '7s', query.payload = 10 }]
+        fault = [{ at = '3s', power_off.nodes = [0, 1, 2, 9, 10, 14, 18, 24, 25, 27, 28, 33, 42, 45] }]";
+    holds(text, 10);
+}
+
+#[test]
+fn a_short_query_reaches_the_small_side_of_a_partition_from_within() {
+    let text = "lasts = '24s'
+        cluster = { nodes = 70, joined = true }
+        config.profile = 'local'
+        expect = { pairs = true, pairs_within = '10s' }
+        work = [{ every = '250ms', until = '13s', query.payload = 10 }]
+        fault = [{ at = '3s', for = '9s', partition.side = [5, 12, 18, 21, 22, 30, 33, 39, 42, 49, 56, 59, 60, 62, 64, 66, 68] }]";
+    holds(text, 8);
+}
+
 /// Such a member acknowledges polls, so its link never stays silent.
 #[test]
 fn members_whose_paths_drop_large_packets_delay_no_events_of_others() {

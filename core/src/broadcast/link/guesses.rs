@@ -105,14 +105,14 @@ impl Link {
             && !self.queue.front().is_some_and(|item| item.is_guess)
     }
 
-    /// Returns `true` if the ranges of a silent peer are to be covered in its place now.
+    /// Returns `true` if the ranges of a silent peer may be covered in its place before [that is due](Self::bypass_at).
     ///
     /// With budget to spare, one timeout is enough. Otherwise a poll has to fail too, which under packet loss saves most bypasses.
     /// The bypass of a bypass does not wait for that, because it begins with a poll itself.
-    pub(super) fn should_bypass(&self, cx: &Cx) -> bool {
+    pub(super) fn may_bypass_early(&self, cx: &Cx) -> bool {
         // Under heavy loss the peer is most likely running, and bypasses would take the budget that its polls need.
         if cx.sees_heavy_loss() {
-            return self.is_failing();
+            return false;
         }
         let is_first_choice = self.queue.front().is_none_or(|item| !item.is_guess);
         // A bypass into another site crosses the very link that has just lost a packet. Without tags, losses are the only sign
@@ -121,7 +121,7 @@ impl Link {
             self.site() != cx.site || cx.has_lost_packets() && !self.can_spare_bypass(cx);
         // Updates of members do not wait, because they are rare and have a deadline.
         if is_risky && !self.items().any(|item| item.has_range() && item.is_batch()) {
-            return self.is_failing();
+            return false;
         }
         self.timeouts > 1 || !is_first_choice || cx.can_afford(self.site(), Priority::Speculative)
     }

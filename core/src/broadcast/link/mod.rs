@@ -80,7 +80,7 @@ pub(super) struct Link {
     pub(super) peer: Peer,
     /// True while the outbox holds a request to transmit on this link.
     pub(super) scheduled: bool,
-    /// When it next has a packet to send, or one that times out.
+    /// When it next has a packet to send or one that times out, or is to be bypassed.
     pub(super) due: Instant,
     queue: VecDeque<Item>,
     queued_bytes: usize,

@@ -299,6 +299,23 @@ fn a_forwarder_in_another_site_is_bypassed_only_once_it_keeps_failing() {
 }
 
 #[test]
+fn a_silent_forwarder_is_bypassed_in_time_even_if_no_poll_is_affordable() {
+    let mut cx = Cx::alone(Config::lan());
+    let began = cx.now;
+    let mut link = link_after(&[1], &mut cx);
+    cx.spend(link.site(), 10_000);
+    cx.now = link.timeout_at(&cx).expect("a packet is in flight");
+    link.expire(&mut Vec::new(), &mut cx);
+    assert!(!link.is_bypassed);
+
+    cx.now = link.bypass_at(&cx).expect("the peer is silent");
+    assert_eq!(cx.now.since(began), Duration::from_millis(800));
+    assert!(link.ready_at(ROOM, &cx) > Some(cx.now));
+    link.expire(&mut Vec::new(), &mut cx);
+    assert!(link.is_bypassed && link.bypass_at(&cx).is_none());
+}
+
+#[test]
 fn while_packets_get_lost_a_bypass_waits_if_it_would_use_up_the_budget() {
     let is_bypassed = |pieces: usize, has_losses: bool| {
         let mut cx = Cx::alone(Config::lan());

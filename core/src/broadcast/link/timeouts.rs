@@ -1,6 +1,7 @@
 //! When the packets of a link time out, and what becomes of their items.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::{BACKOFF_TIMEOUTS, Link, REPEATED_LOSSES, is_large};
 use crate::broadcast::item::Reclaimed;
@@ -11,6 +12,9 @@ use crate::time::Instant;
 
 /// Transmissions after which an item is dropped.
 const MAX_ATTEMPTS: u8 = 8;
+
+/// The timeouts for which a silent peer keeps its ranges, at most.
+const BYPASS_TIMEOUTS: u32 = 4;
 
 impl Link {
     /// Returns when the oldest packet in flight times out.
@@ -25,15 +29,7 @@ impl Link {
             0 => retry_margin(cx),
             _ => TIMEOUT_MARGIN,
         };
-        let place = Place::of_link(&self.peer);
-        let delay = cx.link_delay(place, self.is_bursting());
-        // The link's own estimate (RFC 6298) follows a sudden queue only after many acks. The delay
-        // of the peer or its site, and the backoff of a relay, therefore set a lower bound.
-        let timeout = self
-            .round_trip
-            .timeout(margin)
-            .max(delay)
-            .max(cx.relay_backoff());
+        let timeout = self.timeout(margin, cx);
         // The timeout doubles as in RFC 6298, section 5.5, but the first few do not count: on a
         // lossy path, each doubling would delay an event. Large losses count too, because the ack
         // of each poll resets `timeouts`.
@@ -49,7 +45,26 @@ impl Link {
         if due <= latest {
             return Some(due);
         }
-        Some(due.min(latest + cx.lag(place) / 2))
+        Some(due.min(latest + cx.lag(Place::of_link(&self.peer)) / 2))
+    }
+
+    /// Returns the timeout without a backoff. It exceeds the round trip by at least `margin`.
+    fn timeout(&self, margin: Duration, cx: &Cx) -> Duration {
+        // The link's own estimate (RFC 6298) follows a sudden queue only after many acks. The delay
+        // of the peer or its site, and the backoff of a relay, therefore set a lower bound.
+        let delay = cx.link_delay(Place::of_link(&self.peer), self.is_bursting());
+        let estimate = self.round_trip.timeout(margin);
+        estimate.max(delay).max(cx.relay_backoff())
+    }
+
+    /// Returns when a silent peer is bypassed at the latest.
+    ///
+    /// This is a time, and not a number of polls. Dead members can keep the budget too low for those, and the members behind
+    /// this one would then wait until their items expire.
+    pub(in crate::broadcast) fn bypass_at(&self, cx: &Cx) -> Option<Instant> {
+        let since = self.unanswered_since?;
+        let patience = || self.timeout(retry_margin(cx), cx) * BYPASS_TIMEOUTS;
+        (self.is_silent() && !self.is_bypassed).then(|| since + patience())
     }
 
     /// Requeues the packets that have timed out. Adds to `reclaimed` the items that this peer is no
@@ -100,7 +115,8 @@ impl Link {
                 .filter(|it| it.attempts >= REPEATED_LOSSES);
             reclaimed.extend(repeated.filter_map(|item| item.reclaim(position)));
         }
-        if self.is_silent() && !self.is_bypassed && self.should_bypass(cx) {
+        let is_due = |at| at <= cx.now || self.may_bypass_early(cx);
+        if self.bypass_at(cx).is_some_and(is_due) {
             self.is_bypassed = true;
             reclaimed.extend(self.reclaim_all());
         }
