@@ -128,6 +128,14 @@ impl RoundTrip {
         }
     }
 
+    /// Returns the smoothed round-trip time, or the latest if that is shorter.
+    ///
+    /// A link that sends rarely has few samples, so its average still shows a queue long after that has drained.
+    pub(super) fn recent(&self) -> Duration {
+        let latest = self.latest.map_or(Duration::ZERO, Flight::round_trip);
+        latest.min(self.measured())
+    }
+
     /// Returns the timeout of RFC 6298, which exceeds the round trip by at least `margin`.
     pub(super) fn timeout(&self, margin: Duration) -> Duration {
         self.smoothed + (self.variation * 4).max(margin)

@@ -44,6 +44,24 @@ fn no_brief_fault_tips_any_kind_of_link_into_lasting_overload() {
     }
 }
 
+/// The queue shrinks the windows below one packet, so few acks show that it has drained.
+#[test]
+fn the_backlog_behind_a_long_queue_drains_with_it() {
+    let text = "lasts = '50s'
+        cluster = { nodes = 10, joined = true, region_tags = true }
+        network.regions = { nodes = [2, 8], distances = [['1ms', '70ms'], ['70ms', '1ms']] }
+        work = [{ every = '34482758ns', from = '10s', until = '50s', event.payload = 400 }]
+        fault = [
+            { for = '50s', link = { side = '0..2', bytes_per_second = 32340, queue = 97020 } },
+            { at = '25s', for = '1043ms', link = { side = '0..2', cross_traffic = 97020 } },
+        ]
+        expect.back_to_normal_within = '10s'";
+    let trial = Trial::parse(text).unwrap();
+    for report in (0..32).map(|seed| trial.run(seed)) {
+        assert!(report.held(), "{report}");
+    }
+}
+
 #[test]
 fn a_download_that_never_ends_is_no_return_to_normal() {
     let download = "link = { side = '0..30', cross_traffic = 100000 }";

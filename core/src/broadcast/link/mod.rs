@@ -193,7 +193,7 @@ impl Link {
         // so without a limit that pause could outlast the lifetime of the items.
         if let Some(round_trips) = self.window.spacing().filter(|_| self.is_loading) {
             let longest = cx.params.probe_interval * MAX_SPACING_PROBES;
-            return Some(self.last_sent + longest.min(self.round_trip.measured() * round_trips));
+            return Some(self.last_sent + longest.min(self.round_trip.recent() * round_trips));
         }
         // Only a partial packet waits for more items, and only while an ack is outstanding. This is
         // Nagle's algorithm (RFC 896), so an idle link adds no latency.
