@@ -178,7 +178,6 @@ impl Cx {
         let has_emptied = self.on_queue(from, round_trip);
         let was_lagging = !self.peer_lag(from.addr).is_zero();
         let delay = self.delay_after(round_trip);
-        let is_ailing = self.is_ailing(from.addr);
         let records = &mut self.delays.records;
         // A slow site explains the delay of all its members. With records of their own, they would
         // stay late after one prompt ack has cleared the site.
@@ -186,11 +185,6 @@ impl Cx {
             || !records.of_peer(from.addr, self.now).is_zero()
         {
             records.on_late_peer(from.addr, delay, self.now, interval);
-        }
-        // Probes that are answered in time would never show that a whole site has become distant. New links would then
-        // keep timing out. Each peer counts once, because a pause ends with many late acks.
-        if is_late && !is_sick && !is_ailing && !was_lagging {
-            records.on_round_trip(from.region, round_trip);
         }
         self.on_late_member(from, round_trip, is_sick);
         // A pause and a queue cause the same late ack. Another ping tells them apart: without it, a

@@ -140,6 +140,16 @@ fn the_usual_round_trip_follows_a_distant_fifth_and_not_a_slow_tenth() {
 }
 
 #[test]
+fn the_late_acks_that_end_a_pause_do_not_raise_the_usual_round_trip() {
+    let mut cx = after(&[]);
+    cx.on_probe_round_trip(place(0, 1), PROMPT);
+    for host in (2..8).cycle().take(30) {
+        cx.on_round_trip(place(0, host), LATE * 20, Seen::Nothing);
+    }
+    assert_eq!(cx.usual_round_trip(place(0, 1)), PROMPT);
+}
+
+#[test]
 fn a_peer_that_lags_is_probed_less_often() {
     let addr = place(0, 1).addr;
     let name = crate::Name::new("slow").expect("a valid name");
