@@ -193,8 +193,7 @@ impl Node {
             }
         }
         if let Some(target) = target {
-            let envelope = &mut self.transport.envelope;
-            envelope.on_probe_timeout(target.profile.addr, cx);
+            self.transport.envelope.on_timeout(target.profile.addr, cx);
         }
         self.detector.dial(members, &mut self.transport.streams, cx);
     }
@@ -317,6 +316,10 @@ impl Node {
     fn expire_links(&mut self) {
         let Self { cx, members, .. } = self;
         for silent in self.broadcast.on_timer(members, cx) {
+            // One lost packet is no reason to give up the only key that a peer may have.
+            if silent.timeouts > 1 {
+                self.transport.envelope.on_timeout(silent.addr, cx);
+            }
             if self.paths.on_missed_ack(
                 silent.addr,
                 Site::at(silent.position),

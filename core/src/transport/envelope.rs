@@ -135,8 +135,8 @@ impl Envelope {
         }
     }
 
-    /// Records that a peer has not answered a ping in time.
-    pub(crate) fn on_probe_timeout(&mut self, peer: SocketAddr, cx: &Cx) {
+    /// Records that a peer has not acknowledged a ping or the packet of a link in time.
+    pub(crate) fn on_timeout(&mut self, peer: SocketAddr, cx: &Cx) {
         self.peer_keys
             .on_silence(peer, cx.params.probe_timeout, cx.now);
     }

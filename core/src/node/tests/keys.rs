@@ -538,6 +538,21 @@ fn a_peer_that_has_removed_the_old_key_is_not_suspected() {
 }
 
 #[test]
+fn an_event_reaches_a_peer_that_has_removed_the_old_key_before_any_probe() {
+    let mut cluster = cluster(&[1, 1]);
+    let both = Keyring::from_keys([key(2), key(1)]).expect("valid");
+    cluster.nodes[0].set_keyring(both, cluster.now);
+    cluster.run(5 * SECOND);
+    batches::stop_probes(&mut cluster);
+    cluster.run(5 * SECOND);
+    cluster.nodes[1].set_keyring(Keyring::new(key(2)), cluster.now);
+    assert_eq!(cluster.nodes[0].transport.envelope.key_for(addr(1)), 1);
+    cluster.send(0, "deploy");
+    cluster.run(SECOND);
+    assert_eq!(cluster.nodes[1].counters().user_events, 1);
+}
+
+#[test]
 fn a_suspect_that_has_removed_the_old_key_is_not_marked_as_failed() {
     let mut cluster = cluster(&[1, 1]);
     let both = Keyring::from_keys([key(2), key(1)]).expect("valid");
