@@ -26,6 +26,7 @@ mod roots;
 mod unsent;
 mod write;
 
+use alloc::vec;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -128,7 +129,14 @@ impl Batcher {
     /// Has a large cluster begin the last round for a suspect that this node has timed.
     ///
     /// This node may be the one in trouble. So it too waits until the verdict comes back, or else for Lifeguard's longer timeout.
-    pub(crate) fn send_verdict(&mut self, verdict: Verdict, members: &Members, cx: &mut Cx) {
+    /// No batch comes back to the root, which treats its own verdict like one that a peer has reported.
+    pub(crate) fn send_verdict(
+        &mut self,
+        verdict: Verdict,
+        members: &mut Members,
+        tree: &Broadcast,
+        cx: &mut Cx,
+    ) {
         if !uses_batches(members, cx) || members.is_verifying(verdict.slot) {
             return;
         }
@@ -138,6 +146,10 @@ impl Batcher {
             Source::Local,
             cx,
         );
+        let root = self.roots.choose(0, members, tree, cx);
+        if root.is_some_and(|(slot, _)| slot == cx.me) {
+            members.verify(vec![verdict], Accuser::member(cx.me), cx);
+        }
     }
 
     /// Considers a member that has become live as a root.

@@ -7,6 +7,7 @@ use super::*;
 use crate::batch::codec::{Encoder, Update};
 use crate::context::timers::Timer;
 use crate::membership::Source;
+use crate::membership::accusations::Silent;
 use crate::membership::suspicion::tolerance::Lead;
 use crate::wire::message::Accusation;
 
@@ -53,6 +54,31 @@ fn all_nodes_ping_a_suspect_before_they_mark_it_as_failed() {
             let pings = cluster.nodes[node].counters().verification_pings;
             assert!((1..=10).contains(&pings), "{pings}");
         }
+    }
+}
+
+#[test]
+fn a_root_that_has_probed_the_suspect_marks_it_as_failed_with_the_others() {
+    let mut cluster = cluster();
+    stop_probes(&mut cluster);
+    let (root, member) = (roots(&cluster)[0], roots(&cluster)[50]);
+    cluster.down.insert(member);
+    let node = &mut cluster.nodes[root];
+    node.cx.advance(cluster.now);
+    let silent = Silent {
+        slot: node
+            .members
+            .table()
+            .find((&name(member)).into())
+            .expect("a member"),
+        refused: false,
+        overdue_for: Duration::ZERO,
+    };
+    let change = node.members.on_failed_probe(silent, &mut node.cx);
+    node.changed(change, Source::Local);
+    cluster.run(10 * SECOND);
+    for node in (0..NODES).filter(|it| *it != member) {
+        assert_eq!(cluster.status(node, member), Some(Status::Failed), "{node}");
     }
 }
 
