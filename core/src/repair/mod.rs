@@ -142,6 +142,8 @@ pub(crate) struct Repair {
     agreed_until: Instant,
     /// When this node last paid for a request whose gaps had all timed out.
     asked_at: Instant,
+    /// When the ack of a probe last brought checksums in time.
+    probed_at: Instant,
     topics: [Schedule; Topic::COMPARED.len()],
     /// Limits the work for peers.
     serving: TokenBucket,

@@ -31,6 +31,9 @@ impl RepairHandler<'_> {
     /// Handles the checksums on the direct ack of a probe.
     #[inline]
     pub(crate) fn on_probe_ack(&mut self, theirs: Checksums, slot: Slot, round_trip: Duration) {
+        if round_trip <= self.cx.params.probe_timeout {
+            self.repair.probed_at = self.cx.now;
+        }
         let Some(topics) = self.compare(theirs, &move |members| members.get(slot)) else {
             return;
         };
@@ -70,10 +73,10 @@ impl RepairHandler<'_> {
             Some(it) if it > self.cx.params.probe_timeout => false,
             // Neighbours do not pass member updates on, so turns alone would leave most of a site waiting for those.
             Some(_) => has_turn || doubts_site || topic == Topic::Members,
-            // Any other packet may have waited in a queue, so its sender is the last resort. Late or silent peers can hold up
+            // Any other packet may have waited in a queue, so its sender is the last resort. Sick peers can hold up
             // this node's own probes for many seconds, though.
             None => {
-                let is_held_up = self.cx.has_late_peers() || self.detector.health() > 0;
+                let is_held_up = self.is_overdue(self.repair.probed_at);
                 topic != Topic::Members && (doubts_site || has_turn && is_held_up)
             }
         };
