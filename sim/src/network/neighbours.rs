@@ -65,6 +65,15 @@ impl Network {
             || both_ways(Traffic::Streams) && self.lets_either_dial(one, other)
     }
 
+    /// Returns `true` if datagrams can get lost between two nodes, in either direction.
+    pub(crate) fn loses_datagrams(&self, one: usize, other: usize) -> bool {
+        let loses = |from, to| {
+            let link = self.links.of(from, to, Traffic::Datagrams);
+            link.harm() != Ratio::NEVER || link.burst.is_some()
+        };
+        loses(one, other) || loses(other, one)
+    }
+
     /// Returns `true` if one node can tell another anything. A stream needs both directions for that.
     pub(crate) fn can_tell(&self, from: usize, to: usize) -> bool {
         self.carries(from, to, Traffic::Datagrams) || self.are_neighbours(from, to)

@@ -17,6 +17,19 @@ fn run(faults: &str, keys: &str) -> Report {
 }
 
 #[test]
+fn a_crash_is_no_single_one_while_the_old_name_of_a_host_is_a_suspect() {
+    let text = "lasts = '45s'
+        cluster = { nodes = 10, joined = true }
+        config.detection_time = '20s'
+        expect.pairs = true
+        fault = [{ at = '2s', for = '5s', rename.nodes = [0, 1] }, { at = '8s', crash.nodes = 2 }]";
+    let trial = Trial::parse(text).unwrap();
+    for report in (0..8).map(|seed| trial.run(seed)) {
+        assert!(report.held(), "{report}");
+    }
+}
+
+#[test]
 fn healthy_pairs_are_judged_and_the_sick_member_is_excused() {
     let report = run("{ at = '20s', crash.nodes = 7 }", "");
     assert!(report.held(), "{report}");

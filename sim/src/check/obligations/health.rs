@@ -147,12 +147,14 @@ impl Health {
         stalls
     }
 
-    /// Returns for how long some running member had been unable to reach `node`, if that lasted until less than a probe
-    /// timeout before `at`.
+    /// Returns for how long some running member had been unable to reach `node`, or had lost datagrams on the path to it, if
+    /// that lasted until less than a probe timeout before `at`.
     pub(super) fn cut_before(&self, world: &World, node: usize, at: Instant) -> Duration {
         let is_cut = |network: &Network| {
-            let mut peers = world.running();
-            peers.any(|peer| peer != node && !network.are_neighbours(node, peer))
+            let mut peers = world.running().filter(|&peer| peer != node);
+            peers.any(|peer| {
+                !network.are_neighbours(node, peer) || network.loses_datagrams(node, peer)
+            })
         };
         let since = at - world.params.probe_timeout;
         let cuts = self.networks.gaps(since, world.now(), is_cut);

@@ -1,9 +1,10 @@
 //! Two healthy nodes with a good path owe each other the deadlines of a calm cluster, during any fault elsewhere.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Node, Params};
+use serf_core::{Cause, Event, Instant, MemberEvent, MemberEventKind, Name, Node, Params};
 
 use super::health::{Health, recovery};
 use super::{Book, Books};
@@ -31,12 +32,14 @@ const WITNESSES: usize = 3;
 ///   intervals.
 /// - If one stops, the other notices that as soon as in a calm cluster.
 /// - Neither marks the other as failed, unless that was unresponsive for its own shortest suspicion. Two pauses are one if it
-///   ran for less than a probe timeout in between, with poor paths to most others. If some member could not reach it just before a
+///   ran for less than a probe timeout in between, with poor paths to most others. If some member had a cut or lossy path to it just before a
 ///   pause, that time counts too, up to a probe interval and a third of the suspicion.
 #[derive(Debug, Clone)]
 pub(crate) struct Pairs {
     work: Books<Health>,
     crashes: Vec<Crash>,
+    /// Until then, nodes may list a process that has stopped, and whose host runs under another name or address by now.
+    replaced_until: Instant,
     /// The observers, each with a member that it lists as left.
     left: BTreeSet<(usize, usize)>,
     /// The obligations about detection.
@@ -46,6 +49,7 @@ pub(crate) struct Pairs {
 #[derive(Debug, Clone)]
 struct Crash {
     node: usize,
+    identity: (Name, SocketAddr),
     at: Instant,
     /// Whether its host refuses connections, enough members survive to see that, and no other has stopped with it.
     is_evident: bool,
@@ -68,6 +72,10 @@ impl Crash {
     }
 }
 
+fn identity(world: &World, node: usize) -> (Name, SocketAddr) {
+    (world.name(node).clone(), world.address_of(node))
+}
+
 impl Pairs {
     pub(crate) const NAME: &str = "healthy pairs keep the deadlines of a calm cluster";
 
@@ -88,6 +96,7 @@ impl Pairs {
                     .into(),
             },
             crashes: Vec::new(),
+            replaced_until: Instant::ZERO,
             left: BTreeSet::new(),
             account: Account::default(),
         }
@@ -117,12 +126,26 @@ impl Pairs {
         let is_refusing = !world.hosts[seen.node].off;
         let is_witness = |&node: &usize| world.uses_native_wire(node);
         let witnesses = observers.iter().filter(is_witness).count();
+        let is_single = self.crashes.is_empty() && self.replaced_until <= seen.at;
         self.crashes.push(Crash {
             node: seen.node,
+            identity: identity(world, seen.node),
             at: seen.at,
-            is_evident: is_refusing && witnesses >= WITNESSES && self.crashes.is_empty(),
+            is_evident: is_refusing && witnesses >= WITNESSES && is_single,
             observers,
         });
+    }
+
+    /// Ends the obligations about a host's earlier process. If that was another member, its failure has yet to be noticed.
+    fn on_start(&mut self, seen: &Observation<'_>) {
+        let world = seen.world;
+        for crash in self.crashes.extract_if(.., |crash| crash.node == seen.node) {
+            if crash.identity != identity(world, seen.node) {
+                let end = crash.at + crash.bound(&world.params, world.len());
+                self.replaced_until = self.replaced_until.max(end);
+            }
+        }
+        self.left.retain(|&(observer, _)| observer != seen.node);
     }
 
     /// Judges each observer of a crash that has noticed it, or is overdue.
@@ -244,10 +267,7 @@ impl Check for Pairs {
         self.work.observe(seen);
         match seen.what {
             What::Done(Operation::Crash) => self.on_crash(seen),
-            What::Done(Operation::Start) => {
-                self.crashes.retain(|crash| crash.node != seen.node);
-                self.left.retain(|&(observer, _)| observer != seen.node);
-            }
+            What::Done(Operation::Start) => self.on_start(seen),
             What::Event(Event::Member(change)) => self.on_change(seen, change),
             _ => {}
         }
