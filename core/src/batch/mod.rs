@@ -26,7 +26,6 @@ mod roots;
 mod unsent;
 mod write;
 
-use alloc::vec;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -129,14 +128,7 @@ impl Batcher {
     /// Has a large cluster begin the last round for a suspect that this node has timed.
     ///
     /// This node may be the one in trouble. So it too waits until the verdict comes back, or else for Lifeguard's longer timeout.
-    /// No batch comes back to the root, which treats its own verdict like one that a peer has reported.
-    pub(crate) fn send_verdict(
-        &mut self,
-        verdict: Verdict,
-        members: &mut Members,
-        tree: &Broadcast,
-        cx: &mut Cx,
-    ) {
+    pub(crate) fn send_verdict(&mut self, verdict: Verdict, members: &Members, cx: &mut Cx) {
         if !uses_batches(members, cx) || members.is_verifying(verdict.slot) {
             return;
         }
@@ -146,10 +138,6 @@ impl Batcher {
             Source::Local,
             cx,
         );
-        let root = self.roots.choose(0, members, tree, cx);
-        if root.is_some_and(|(slot, _)| slot == cx.me) {
-            members.verify(vec![verdict], Accuser::member(cx.me), cx);
-        }
     }
 
     /// Considers a member that has become live as a root.
@@ -273,7 +261,7 @@ impl Batcher {
     /// Handles [`Timer::Batch`].
     pub(crate) fn on_timer(
         &mut self,
-        members: &Members,
+        members: &mut Members,
         tree: &mut Broadcast,
         gossip: &mut Gossip,
         cx: &mut Cx,
@@ -286,6 +274,9 @@ impl Batcher {
             {
                 None => {}
                 Some(Unreported::IsRoot(updates)) => {
+                    // No batch comes back to its root, which treats its own verdicts like reported ones.
+                    let verdicts = queue::verdicts(&updates, members).collect();
+                    members.verify(verdicts, Accuser::member(cx.me), cx);
                     for (slot, changes) in updates {
                         self.publisher.unsent.push(slot, changes, cx);
                     }

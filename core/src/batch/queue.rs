@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use super::codec::Update;
 use crate::member::Slot;
-use crate::membership::Change;
 use crate::membership::suspicion::accuser::Accuser;
 use crate::membership::suspicion::tolerance::Lead;
+use crate::membership::suspicion::verdicts::Verdict;
 use crate::membership::table::record::{Record, State};
+use crate::membership::{Change, Members};
 
 pub(super) type Queue = BTreeMap<Slot, Changes>;
 
@@ -158,6 +159,17 @@ impl Changes {
 /// Adds the changes of a member to a queue.
 pub(super) fn push(queue: &mut Queue, slot: Slot, changes: Changes) {
     queue.entry(slot).or_insert(Changes::NONE).merge(changes);
+}
+
+/// Returns the verdicts among the changes in a queue.
+pub(super) fn verdicts(queue: &Queue, members: &Members) -> impl Iterator<Item = Verdict> {
+    queue.iter().filter_map(|(&slot, changes)| {
+        Some(Verdict {
+            slot,
+            incarnation: members.get(slot)?.incarnation,
+            lead: changes.verdict?,
+        })
+    })
 }
 
 pub(super) fn accusers_mut(queue: &mut Queue) -> impl Iterator<Item = &mut Accuser> {

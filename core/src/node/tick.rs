@@ -142,9 +142,8 @@ impl Node {
         while let Some(expiry) = self.members.expire_suspicion(&mut self.cx) {
             match expiry {
                 Expiry::Verdict(verdict) => {
-                    let Self { cx, members, .. } = self;
                     self.batcher
-                        .send_verdict(verdict, members, &self.broadcast, cx);
+                        .send_verdict(verdict, &self.members, &mut self.cx);
                 }
                 Expiry::Failed(change, source, sampled) => {
                     self.changed(change, source);
