@@ -112,7 +112,15 @@ impl Members {
     /// Returns how much longer than its timeout a suspect may need to be heard, because of its lag or a relay.
     pub(super) fn time_to_refute(&self, slot: Slot, cx: &Cx) -> Duration {
         // A member that refuses connections has no answer in any queue.
-        let Some(record) = self.table.get(slot).filter(|_| !self.has_refused(slot, cx)) else {
+        match self.has_refused(slot, cx) {
+            true => Duration::ZERO,
+            false => self.time_in_queues(slot, cx),
+        }
+    }
+
+    /// Returns how long queues may hold the answer of a suspect.
+    fn time_in_queues(&self, slot: Slot, cx: &Cx) -> Duration {
+        let Some(record) = self.table.get(slot) else {
             return Duration::ZERO;
         };
         let place = Place::of_member(&record.profile);
@@ -159,8 +167,9 @@ impl Members {
         let is_early = |it: &Suspicion| cx.now < it.last_round(&cx.params);
         let site = Site::at(record.profile.position);
         let cost = PACKETS_TO_DIAL * PACKET_COST;
+        // An earlier refusal is no substitute, because it can cease to count before this round ends.
         self.suspicions.get(slot).is_some_and(is_early)
-            || !self.time_to_refute(slot, cx).is_zero()
+            || !self.time_in_queues(slot, cx).is_zero()
                 && (self.is_isolated(slot, cx) || cx.try_spend(site, Priority::Evidence, cost))
     }
 

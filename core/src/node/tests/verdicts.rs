@@ -310,6 +310,18 @@ fn a_suspect_that_lags_gets_another_round_at_the_end_of_its_wait() {
 }
 
 #[test]
+fn a_refusal_that_expires_during_the_last_round_is_renewed() {
+    let mut cluster = with_deferred_verdict(&[7]);
+    cluster.filtered.clear();
+    let Node { cx, members, .. } = &mut cluster.nodes[0];
+    cx.now = cluster.now - Duration::from_millis(1_450);
+    members.on_refusal(&name(7), cx);
+    cx.now = cluster.now;
+    cluster.run(SECOND);
+    assert_eq!(failed_at_node_0(&cluster), [7]);
+}
+
+#[test]
 fn no_suspect_fails_with_a_sample_that_has_refuted() {
     let members: Vec<usize> = (10..50).collect();
     for remaining in [10, 49] {
