@@ -89,7 +89,7 @@ impl Links {
 
     /// Resets the timeouts of a starved link, because a probe has shown that its path works.
     ///
-    /// The polls of a failing link come last in the budget. Offers of repair to the same peer come
+    /// The polls for guesses, and those of a failing link, come last in the budget. Reminders and offers of repair come
     /// earlier, and could keep the budget too low for a poll for ever. Other links are not reset,
     /// or a member that answers only probes would keep drawing on the budget of first retries.
     #[inline]

@@ -62,6 +62,24 @@ fn the_backlog_behind_a_long_queue_drains_with_it() {
     }
 }
 
+/// Reminders keep the budget low, and the links to the forwarders need a poll before they are used again.
+#[test]
+fn queries_between_sites_are_prompt_again_after_a_moment_of_loss() {
+    let text = "lasts = '50s'
+        cluster = { nodes = 13, joined = true, region_tags = true }
+        network.regions = { nodes = [5, 8], distances = [['1ms', '6ms'], ['6ms', '1ms']] }
+        work = [{ every = '250ms', from = '10s', until = '50s', query.payload = 400 }]
+        fault = [
+            { for = '50s', link = { side = '0..5', bytes_per_second = 21760, queue = 8000, policer = true } },
+            { at = '25s', for = '1408ms', link = { side = '0..5', loss = 0.5 } },
+        ]
+        expect.back_to_normal_within = '10s'";
+    let trial = Trial::parse(text).unwrap();
+    for report in (0..32).map(|seed| trial.run(seed)) {
+        assert!(report.held(), "{report}");
+    }
+}
+
 #[test]
 fn a_download_that_never_ends_is_no_return_to_normal() {
     let download = "link = { side = '0..30', cross_traffic = 100000 }";

@@ -30,11 +30,11 @@ impl Link {
         self.timeouts > BACKOFF_TIMEOUTS
     }
 
-    /// Returns `true` if the budget has kept a failing link from polling for two probe intervals.
+    /// Returns `true` if the budget has kept a silent link from polling for two probe intervals.
     ///
     /// That is twice the longest backoff, so the backoff cannot explain the wait.
     pub(in crate::broadcast) fn is_starved(&self, cx: &Cx) -> bool {
-        self.is_failing()
+        self.is_silent()
             && self.in_flight.is_empty()
             && cx.now.since(self.last_sent) >= cx.params.probe_interval * 2
     }
@@ -52,8 +52,9 @@ impl Link {
             let is_free = !self.is_guess(next) || self.is_trusted_with(next, cx);
             return (!is_free).then(retry);
         }
-        // A peer that is silent too when it is to replace a forwarder is probably behind the same fault.
-        match next.is_guess || self.is_failing() {
+        // A peer that is silent too when it is to replace a forwarder is probably behind the same fault. Such a guess must
+        // not hold up the accepted work behind it, though.
+        match self.is_failing() || self.queue.iter().all(|item| item.is_guess) {
             true => Some(Priority::Failing),
             false => Some(retry()),
         }

@@ -204,14 +204,29 @@ fn without_a_budget_only_a_peer_of_this_site_that_has_lost_nothing_gets_a_free_p
 }
 
 #[test]
-fn a_failing_link_is_starved_once_it_has_not_polled_for_two_probe_intervals() {
+fn the_poll_for_a_guess_comes_last_unless_accepted_work_waits_behind_it() {
     let mut cx = Cx::alone(Config::lan());
-    let mut link = link_after(&[1, 2, 3, 4], &mut cx);
+    let mut link = link_after(&[], &mut cx);
+    link.queue[0].is_guess = true;
+    link.transmit(1, ROOM, &mut cx);
     cx.now = link.timeout_at(&cx).expect("a packet is in flight");
     link.expire(&mut Vec::new(), &mut cx);
-    assert!(link.is_failing() && !link.is_starved(&cx));
-    cx.now = cx.now + 2 * cx.params.probe_interval;
-    assert!(link.is_starved(&cx));
+    assert_eq!(link.priority(&cx), Some(Priority::Failing));
+    link.push(Item::new([0; SIZE].into(), SIZE, cx.now), &mut cx);
+    assert_eq!(link.priority(&cx), Some(Priority::Retry));
+}
+
+#[test]
+fn a_silent_link_is_starved_once_it_has_not_polled_for_two_probe_intervals() {
+    for packets in [&[1][..], &[1, 2, 3, 4]] {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = link_after(packets, &mut cx);
+        cx.now = link.timeout_at(&cx).expect("a packet is in flight");
+        link.expire(&mut Vec::new(), &mut cx);
+        assert!(!link.is_starved(&cx));
+        cx.now = cx.now + 2 * cx.params.probe_interval;
+        assert!(link.is_starved(&cx));
+    }
 }
 
 /// Lets the packet in flight time out, and acknowledges the poll that follows with the number `seq`.
