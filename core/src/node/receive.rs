@@ -11,7 +11,7 @@ use crate::journal::Input;
 use crate::legacy::Legacy;
 use crate::member::Slot;
 use crate::membership::Source;
-use crate::paths::{Arrival, Received};
+use crate::paths::{Arrival, Content, Received};
 use crate::time::Instant;
 use crate::wire::message::{Message, Query, SerfMessage};
 use crate::wire::native::{self, MessageError, read_message, read_packet};
@@ -124,12 +124,26 @@ impl Node {
         match self.paths.on_message(bytes, &self.members, &mut self.cx) {
             None => {}
             Some(Received::Path(peer)) => self.on_new_path(peer),
-            Some(Received::Datagram(from, arrival, datagram)) => {
-                self.receive_detoured(from, arrival, datagram)
-            }
-            Some(Received::Fragment(from, arrival, fragment)) => {
-                if let Some(datagram) = self.broadcast.reassemble(&fragment, &self.cx) {
-                    self.receive_detoured(from, arrival, &datagram);
+            Some(Received::Detoured {
+                from,
+                arrival,
+                content,
+                new_path,
+            }) => {
+                // A search would find no new path any more, so a silent link would keep waiting.
+                if let Some(peer) = new_path
+                    && let Some(record) = self.members.get(peer)
+                    && self.broadcast.is_silent(record.profile.id)
+                {
+                    self.on_new_path(peer);
+                }
+                match content {
+                    Content::Datagram(datagram) => self.receive_detoured(from, arrival, datagram),
+                    Content::Fragment(fragment) => {
+                        if let Some(datagram) = self.broadcast.reassemble(&fragment, &self.cx) {
+                            self.receive_detoured(from, arrival, &datagram);
+                        }
+                    }
                 }
             }
         }

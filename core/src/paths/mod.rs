@@ -24,7 +24,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::receive::Received;
+pub(crate) use self::receive::{Content, Received};
 use self::routes::Routes;
 use self::search::Search;
 use crate::context::Cx;

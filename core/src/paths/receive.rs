@@ -24,10 +24,22 @@ const BURST: Duration = Duration::from_millis(200);
 pub(crate) enum Received<'a> {
     /// A search has found a new path to this peer. What it has not acknowledged can be sent again.
     Path(Slot),
-    /// A datagram from the member at this address.
-    Datagram(SocketAddr, Arrival, &'a [u8]),
-    /// A piece of one.
-    Fragment(SocketAddr, Arrival, Fragment<'a>),
+    /// A peer has sent something through a relay.
+    Detoured {
+        from: SocketAddr,
+        arrival: Arrival,
+        content: Content<'a>,
+        /// That peer, if this relay is a new path to it.
+        new_path: Option<Slot>,
+    },
+}
+
+/// What a relay has passed on.
+#[derive(Debug)]
+pub(crate) enum Content<'a> {
+    Datagram(&'a [u8]),
+    /// A piece of a datagram that was too large.
+    Fragment(Fragment<'a>),
 }
 
 impl Paths {
@@ -75,7 +87,7 @@ impl Paths {
             }
         };
         let addr = record.profile.addr;
-        let received = match (message.body, route) {
+        let content = match (message.body, route) {
             (PathBody::Challenge | PathBody::LastChallenge, _) => {
                 self.on_challenge(peer, addr, route, &message, members, cx);
                 return None;
@@ -119,13 +131,20 @@ impl Paths {
                 cx.counters.dropped_malformed += 1;
                 return None;
             }
-            (PathBody::Datagram(datagram), _) => Received::Datagram(addr, arrival, datagram),
-            (PathBody::Fragment(fragment), _) => Received::Fragment(addr, arrival, fragment),
+            (PathBody::Datagram(datagram), _) => Content::Datagram(datagram),
+            (PathBody::Fragment(fragment), _) => Content::Fragment(fragment),
         };
         // The way back probably needs the same relay. Without this, the reply would be lost, and
         // both ends would have to search.
+        let before = self.routes.get(addr);
         self.routes.follow(addr, peer, route, cx);
-        Some(received)
+        let is_new = self.routes.get(addr) != before;
+        Some(Received::Detoured {
+            from: addr,
+            arrival,
+            content,
+            new_path: is_new.then_some(peer),
+        })
     }
 
     /// Answers a challenge on the `route` by which it came.
