@@ -61,6 +61,28 @@ fn a_short_query_reaches_the_small_side_of_a_partition_from_within() {
     holds(text, 8);
 }
 
+/// The searches for the dead members take most of the budget, and one of those members can be a relay.
+#[test]
+fn a_power_failure_holds_up_no_response_across_a_partial_partition() {
+    let text = "lasts = '50s'
+        cluster = { nodes = 90, joined = true }
+        expect = { pairs = true, pairs_within = '10s' }
+        work = [
+            { every = '1s', from = '10s', until = '38s', query.payload = 400 },
+            { every = '400ms', until = '38s', event.payload = 400 },
+        ]
+        [[fault]]
+        partition.side = [1, 9, 11, 30, 34, 38, 64]
+        partition.other = [2, 7, 8, 10, 12, 20, 21, 22, 23, 26, 28, 29, 39, 42, 49, 52, 58, 60, 63, 66, 68, 69, 73, 82, 87, 88, 89]
+        [[fault]]
+        at = '20s'
+        power_off.nodes = [32]
+        [[fault]]
+        at = '28s'
+        power_off.nodes = [6]";
+    holds(text, 16);
+}
+
 /// Such a member acknowledges polls, so its link never stays silent.
 #[test]
 fn members_whose_paths_drop_large_packets_delay_no_events_of_others() {

@@ -254,12 +254,14 @@ impl Paths {
         if search.tests_site(cx) {
             return Priority::Retry;
         }
-        // Unless a detour shows that paths do fail, a silent peer is more likely dead or behind a
-        // queue. A search that has begun goes on, because only its last round tries a stream.
-        let has_reason = self.has_detours() || search.round > 0;
-        match has_reason && !cx.is_congested(search.site) {
-            true => Priority::Search,
-            false => Priority::Speculative,
+        match (self.has_detours(), search.round) {
+            _ if cx.is_congested(search.site) => Priority::Speculative,
+            // Unless a detour shows that paths do fail, a silent peer is more likely dead or behind a queue.
+            (false, 0) => Priority::Speculative,
+            // The relays that work for others usually answer at once, so the search for a dead peer must not hold this up.
+            (true, 0) => Priority::Evidence,
+            // A search that has begun goes on, because only its last round tries a stream.
+            _ => Priority::Search,
         }
     }
 
