@@ -90,17 +90,6 @@ impl RoundTrip {
         queueing
     }
 
-    /// Resets the estimate if a prompt ack shows that a delay of more than `long` has ended.
-    ///
-    /// The average would take dozens of acks to follow, and would space the packets until then.
-    pub(super) fn forget_ended_delay(&mut self, flight: Flight, long: Duration) {
-        let round_trip = flight.round_trip();
-        if self.excess(flight) <= TIMEOUT_MARGIN && self.measured() > round_trip + long {
-            self.smoothed = round_trip;
-            self.variation = round_trip / 4;
-        }
-    }
-
     /// Accepts that the path itself has become longer.
     pub(super) fn rebase(&mut self) {
         self.shortest = self.latest.map_or(self.shortest, Flight::round_trip);
@@ -271,20 +260,6 @@ mod tests {
         assert_eq!(slow.measured(), Duration::from_millis(300));
         let paused = estimate(|_| 300);
         assert_eq!(paused.timeout(LIMIT), EXPECTED + LIMIT);
-    }
-
-    #[test]
-    fn one_prompt_ack_ends_a_long_delay_and_not_a_short_one() {
-        let measured_after = |delay| {
-            let mut estimate = estimate(|sent| sent + delay);
-            let flight = Flight {
-                sent: Instant::from_millis(9_000),
-                acked: Instant::from_millis(9_001),
-            };
-            estimate.forget_ended_delay(flight, Duration::from_millis(500));
-            estimate.measured().as_millis()
-        };
-        assert_eq!([300, 2_500].map(measured_after), [300, 1]);
     }
 
     #[test]

@@ -216,14 +216,9 @@ impl Links {
         };
         let round_trip = cx.now.since(sent);
         let from = Place::of_link(&link.peer);
-        let mut begins_to_lag = false;
         // The wait on a detour is probably the relay's. It must not empty the budget of the peer's
         // site, or make this node look ailing.
-        if !link.is_on_detour() {
-            begins_to_lag = cx.on_round_trip(from, round_trip, seen);
-        } else if seen == Seen::Queue {
-            cx.on_wait_on_detour(from, round_trip);
-        }
+        let begins_to_lag = !link.is_on_detour() && cx.on_round_trip(from, round_trip, seen);
         let is_of_child = link.items().next().is_some_and(|item| item.is_forwarded);
         let items = link.on_ack(seq, flight, cx);
         if link.idle_since().is_some() {

@@ -34,13 +34,6 @@ impl Contested {
         self.found_move = true;
     }
 
-    /// Returns `true` if the previous probe found a holder silent. Call it once per probe, after
-    /// [`Self::take`].
-    #[inline]
-    pub(super) fn take_found_move(&mut self) -> bool {
-        mem::take(&mut self.found_move)
-    }
-
     /// Returns a random contested member, if it is this node's turn to probe one. That happens less
     /// often the more peers share the work.
     #[inline]
@@ -48,7 +41,8 @@ impl Contested {
         // Holders that answer get at most every second probe, so that a flood of claims cannot
         // stall the round.
         let had_turn = mem::take(&mut self.had_turn);
-        if self.slots.is_empty() || had_turn && !self.found_move {
+        let found_move = mem::take(&mut self.found_move);
+        if self.slots.is_empty() || had_turn && !found_move {
             return None;
         }
         let unresolved = |record: &Record| record.is_claimed() && record.state().is_live();

@@ -145,11 +145,8 @@ impl Detector {
         members.test_members(cx);
         let next = self.next_to_probe(members, cx);
         let next = next.and_then(|slot| Some((slot, members.get(slot)?)));
-        // A node that missed many moves has a high health score because of old addresses, not a stall.
-        let catching_up =
-            self.contested.take_found_move() && next.is_some_and(|it| it.1.is_claimed());
-        let [interval, timeout] = [cx.params.probe_interval, cx.params.probe_timeout]
-            .map(|it| if catching_up { it } else { self.scaled(it, cx) });
+        let interval = self.scaled(cx.params.probe_interval, cx);
+        let timeout = self.scaled(cx.params.probe_timeout, cx);
         cx.timers.set(Timer::Probe, cx.now + interval);
         let Some((slot, record)) = next else {
             return;

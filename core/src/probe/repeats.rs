@@ -118,10 +118,7 @@ impl Detector {
         if is_first {
             probe.remember_first_ping(member, cx);
         }
-        // A late ack has shown a queue, in which the first ping may be waiting.
-        if !is_first || !cx.is_congested(site) {
-            probe.repeat_ping(member, cx);
-        }
+        probe.repeat_ping(member, cx);
         probe.repeats += 1;
         probe.has_timed_out = true;
         let wait = members.overdue_time(cx) + members.lag(probe.slot, cx) / 2;

@@ -323,8 +323,6 @@ impl Link {
 
     /// Adjusts the round-trip estimate and the window to a flight.
     fn measure(&mut self, flight: Flight, cx: &Cx) {
-        self.round_trip
-            .forget_ended_delay(flight, cx.params.probe_timeout);
         let queueing = self
             .round_trip
             .on_ack(flight, cx.usual_round_trip(Place::of_link(&self.peer)));

@@ -210,16 +210,6 @@ impl Cx {
         is_news
     }
 
-    /// Notes an ack that has waited on a detour. Its peer is a slow forwarder, but the queue is probably the relay's, so it says
-    /// nothing about the site or about this node's health.
-    pub(crate) fn on_wait_on_detour(&mut self, from: Place, round_trip: Duration) {
-        if self.allows_for_delays() {
-            let (delay, interval) = (self.delay_after(round_trip), self.params.probe_interval);
-            let records = &mut self.delays.records;
-            records.on_late_peer(from.addr, delay, self.now, interval);
-        }
-    }
-
     /// Lets a late ack count for the site of its sender.
     fn on_late_member(&mut self, from: Place, round_trip: Duration, is_sick: bool) {
         let (delay, usual) = (self.delay_after(round_trip), self.usual_round_trip(from));
@@ -314,16 +304,11 @@ impl Cx {
         self.peer_delay(to.addr).max(self.site_delay(to))
     }
 
-    /// Returns the part of the [delay](Self::delay) that applies to a link.
+    /// Returns the part of the [delay](Self::delay) that a peer or its whole site has shown. It does not depend on an outage.
     #[inline]
-    pub(crate) fn link_delay(&self, to: Place, is_bursting: bool) -> Duration {
-        // The delay of an outage applies only during a burst, whose copies could fill a path. The
-        // members behind a silent forwarder would otherwise wait for the delay of others.
-        let site = match is_bursting {
-            true => self.site_delay(to),
-            false => self.delays.records.of_site(to.region, self.now),
-        };
-        self.peer_delay(to.addr).max(site)
+    pub(crate) fn own_delay(&self, to: Place) -> Duration {
+        let of_site = self.delays.records.of_site(to.region, self.now);
+        self.peer_delay(to.addr).max(of_site)
     }
 
     /// Returns the part of the [delay](Self::delay) that a peer's own acks have shown, or that it has declared.

@@ -111,8 +111,7 @@ impl Cx {
 
     /// Returns the part of a member's lag that it has shown itself, or that its whole site has. It does not depend on an outage.
     pub(crate) fn own_lag(&self, member: Place) -> Duration {
-        let of_site = self.delays.records.of_site(member.region, self.now);
-        self.lag_at(self.peer_delay(member.addr).max(of_site))
+        self.lag_at(self.own_delay(member))
     }
 
     /// Returns the delay that a warning stands for.

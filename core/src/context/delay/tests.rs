@@ -55,8 +55,7 @@ fn peers_that_are_known_to_be_late_count_for_others_only_in_an_outage() {
     assert_eq!(cx.lag(place(0, 9)), Duration::ZERO);
     cx.on_outage();
     assert_eq!(cx.lag(place(0, 9)), LATE * 4);
-    assert_eq!(cx.link_delay(place(0, 9), false), Duration::ZERO);
-    assert_eq!(cx.link_delay(place(0, 9), true), LATE * 4);
+    assert_eq!(cx.own_delay(place(0, 9)), Duration::ZERO);
 }
 
 #[test]

@@ -104,7 +104,7 @@ fn a_silent_member_is_reminded_once_although_another_has_to_wait_for_a_queue() {
         ..QueryParams::default()
     };
     let (now, node) = (cluster.now, &mut cluster.nodes[0]);
-    node.cx.on_wait_on_detour(Place::untagged(addr(20)), SECOND);
+    node.cx.on_declaration(addr(20), 2 * SECOND);
     node.query("load", b"", &params, now).unwrap();
     cluster.run(3 * SECOND);
     assert_eq!(cluster.nodes[0].counters().reminders, 1);

@@ -185,7 +185,7 @@ fn a_gap_is_given_up_when_its_sender_has_failed() {
 }
 
 #[test]
-fn a_node_whose_probes_wait_for_a_late_peer_asks_the_sender_of_a_ping() {
+fn a_node_whose_probes_are_held_up_asks_the_sender_of_a_ping() {
     let mut cluster = Cluster::joined(3, Config::lan());
     cluster.run(3 * SECOND);
     cluster.nodes[1].cx.timers.stop(Timer::Probe);
@@ -194,8 +194,6 @@ fn a_node_whose_probes_wait_for_a_late_peer_asks_the_sender_of_a_ping() {
     for node in &mut cluster.nodes {
         node.cx.spend(node.cx.site, 10_000);
     }
-    let late = Place::untagged(addr(9));
-    cluster.nodes[1].cx.on_wait_on_detour(late, SECOND);
     cluster.run(3 * SECOND);
     assert!(cluster.has_numbered(1, 1));
 }
