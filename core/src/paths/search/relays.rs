@@ -151,7 +151,8 @@ impl Paths {
             && search.rounds == ROUNDS
         {
             search.tried.push(relay);
-            self.relays.retain(|known| *known != relay);
+            // The other known relays have only passed challenges too. Two of them could otherwise take turns for ever.
+            self.relays.clear();
         }
     }
 
