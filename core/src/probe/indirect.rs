@@ -1,22 +1,16 @@
 //! The second stage of a probe: helpers ping the member too, and a stream is tried.
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::net::SocketAddr;
 
-use super::Detector;
 use super::repeats::time_for_helpers;
+use super::{Detector, witnesses};
 use crate::action::StreamId;
 use crate::context::Cx;
-use crate::context::budget::Site;
-use crate::context::delay::Place;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
-use crate::member::{Profile, Slot};
+use crate::member::Profile;
 use crate::membership::Members;
-use crate::membership::order::Order;
-use crate::membership::table::record::{Record, State};
 use crate::time::Instant;
 use crate::transport::streams::Streams;
 
@@ -74,22 +68,7 @@ impl Detector {
             0 => probe.remember_first_ping(profile, cx),
             _ => probe.repeat_ping(profile, cx),
         }
-        // Helpers reach the member on other paths, so one lossy path causes no suspicion (SWIM,
-        // section 3.1).
-        let key = self.rng.next_u64();
-        let mut chosen = helpers(key, slot, members, cx, |_| true);
-        // The nack of a helper in the member's own site shows that the link to that site works.
-        let site = Site::at(profile.position);
-        let is_in_site = |helper: &Profile| Site::at(helper.position) == site;
-        if site != cx.site
-            && !chosen.iter().any(|helper| is_in_site(helper))
-            && let Some(helper) = helpers(key, slot, members, cx, is_in_site)
-                .into_iter()
-                .next()
-        {
-            chosen[0] = helper;
-        }
-        for helper in chosen {
+        for helper in witnesses::choose(self.rng.next_u64(), slot, members, cx) {
             let understands_nack = helper.versions.protocol_max >= NACK_SINCE;
             let nack = cx.params.lifeguard.probe && understands_nack;
             probe.nacks_expected += i32::from(nack);
@@ -136,7 +115,7 @@ impl Detector {
             return;
         }
         let understands = |helper: &Profile| cx.dest(helper).extended;
-        for helper in helpers(self.rng.next_u64(), slot, members, cx, understands) {
+        for helper in witnesses::at_random(self.rng.next_u64(), slot, members, cx, understands) {
             probe.witnesses += 1;
             cx.push(Output::IndirectPing {
                 seq,
@@ -188,28 +167,4 @@ impl Detector {
             probe.stream = None;
         }
     }
-}
-
-/// Picks random live members as helpers, and prefers those that answer promptly.
-fn helpers(
-    key: u64,
-    probed: Slot,
-    members: &Members,
-    cx: &Cx,
-    eligible: impl Fn(&Profile) -> bool,
-) -> Vec<Arc<Profile>> {
-    let order = Order::new(key, members.table().slots());
-    let others = order.filter(|&helper| helper != cx.me && helper != probed);
-    let others = others
-        .filter_map(|helper| members.get(helper))
-        .filter(|record| record.state() == State::Alive && eligible(&record.profile));
-    // A late helper's answer would miss the probe, and its missing nack would count against this
-    // node's health.
-    let is_prompt = |record: &&Record| cx.delay(Place::of_member(&record.profile)).is_zero();
-    let prompt = others.clone().filter(is_prompt);
-    prompt
-        .chain(others.filter(|record| !is_prompt(record)))
-        .take(usize::from(cx.params.indirect_checks))
-        .map(|record| Arc::clone(&record.profile))
-        .collect()
 }

@@ -13,6 +13,7 @@
 //! - `census`, `outage`: noticing that most of the cluster is out of reach
 //! - `round_trips`: what acks show about the delay of their senders
 //! - `indirect`: the helpers and the stream that a probe uses last
+//! - `witnesses`: which members help
 //! - `helper`: indirect probes for peers
 //! - `refute`: direct replies to peers that accuse this node
 //! - `lossy`: identifying members that lose packets
@@ -31,6 +32,7 @@ mod repeats;
 pub(crate) mod round_trips;
 #[cfg(test)]
 mod tests;
+mod witnesses;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
