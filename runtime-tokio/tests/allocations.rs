@@ -6,12 +6,15 @@ use std::time::Duration;
 use serf_tokio::{Config, Handle, Options};
 use tokio::runtime::Builder;
 
-async fn probes(nodes: &[Handle; 2]) -> u64 {
-    let mut probes = 0;
+/// Returns the probes of both nodes, and a count that grows whenever one of them times out.
+async fn probes(nodes: &[Handle; 2]) -> (u64, u64) {
+    let (mut probes, mut late) = (0, 0);
     for node in nodes {
-        probes += node.stats().await.expect("the node runs").counters.probes;
+        let counters = node.stats().await.expect("the node runs").counters;
+        probes += counters.probes;
+        late += counters.late_acks + counters.failed_probes + counters.probes_saved_by_helpers;
     }
-    probes
+    (probes, late)
 }
 
 #[test]
@@ -34,19 +37,30 @@ fn pings_and_acks_do_not_allocate() {
         assert_eq!(joined.expect("b joins").contacted.len(), 1);
         nodes
     });
-    let run = || runtime.block_on(async { tokio::time::sleep(Duration::from_millis(500)).await });
+    let run = || runtime.block_on(async { tokio::time::sleep(Duration::from_millis(100)).await });
     // Wait until the join has spread and the buffers have grown.
-    while runtime.block_on(probes(&nodes)) < 200 {
+    while runtime.block_on(probes(&nodes)).0 < 200 {
         run();
     }
     // Measure only between commands, because commands allocate.
     let (mut made, mut allocations) = (0, 0);
-    while made < 300 {
-        let before = runtime.block_on(probes(&nodes));
-        allocations += allocation_counter::measure(run).count_total;
-        made += runtime.block_on(probes(&nodes)) - before;
+    for _ in 0..1_000 {
+        let (probes_before, late_before) = runtime.block_on(probes(&nodes));
+        let counted = allocation_counter::measure(run).count_total;
+        let (probes_after, late_after) = runtime.block_on(probes(&nodes));
+        // A busy machine makes probes time out. A node that recovers from that is not idle, and may allocate.
+        if late_after == late_before {
+            allocations += counted;
+            made += probes_after - probes_before;
+        }
+        if made >= 300 {
+            break;
+        }
     }
+    assert!(
+        made >= 300,
+        "only {made} probes in periods without a timeout"
+    );
     println!("{allocations} allocations in {made} probes, pings and acks of both sides");
-    // On a slow machine, late acks may cause allocations.
     assert!(allocations < made / 10, "{allocations} in {made} probes");
 }
