@@ -76,23 +76,24 @@ fn polls_do_not_keep_a_policer_between_untagged_sites_full() {
 
 /// The senders offer three times what the link carries, even if each event crossed it only once. Updates of members
 /// wait behind that too, so views differ for longer than in a healed cluster.
+fn flood_between_untagged_sites(nodes: usize) -> String {
+    let half = nodes / 2;
+    format!(
+        "lasts = '35s'
+        cluster = {{ nodes = {nodes}, joined = true }}
+        network.regions = {{ nodes = [{half}, {half}], distances = [['0s', '10ms'], ['10ms', '0s']], bytes_per_second = 16000 }}
+        work = [{{ every = '8ms', from = '10s', until = '30s', event = {{ nodes = '0..3', payload = 400 }} }}]
+        expect = {{ taken_for_failed = 0, allow_refusals = true, unchecked = ['differences'] }}"
+    )
+}
+
 /// The round trip exceeds a suspicion before any late ack returns, so only silent helpers can show the link.
 #[test]
 fn a_flood_between_small_untagged_sites_fails_no_member() {
-    let text = "lasts = '30s'
-        cluster = { nodes = 24, joined = true }
-        network.regions = { nodes = [12, 12], distances = [['0s', '10ms'], ['10ms', '0s']], bytes_per_second = 16000 }
-        work = [{ every = '8ms', from = '10s', until = '30s', event = { nodes = '0..3', payload = 400 } }]
-        expect = { taken_for_failed = 0, allow_refusals = true, unchecked = ['differences'] }";
-    holds_in_seeds(text, 20);
+    holds_in_seeds(&flood_between_untagged_sites(24), 20);
 }
 
 #[test]
 fn a_flood_between_large_untagged_sites_fails_no_member() {
-    let text = "lasts = '35s'
-        cluster = { nodes = 120, joined = true }
-        network.regions = { nodes = [60, 60], distances = [['0s', '10ms'], ['10ms', '0s']], bytes_per_second = 16000 }
-        work = [{ every = '8ms', from = '10s', until = '30s', event = { nodes = '0..3', payload = 400 } }]
-        expect = { taken_for_failed = 0, allow_refusals = true, unchecked = ['differences'] }";
-    holds_in_seeds(text, 3);
+    holds_in_seeds(&flood_between_untagged_sites(120), 3);
 }

@@ -10,6 +10,7 @@ mod checkpoints;
 mod claims;
 mod cluster_keys;
 mod coalescing;
+mod conflicts;
 mod congestion;
 mod departures;
 mod digests;
