@@ -4,7 +4,7 @@
 cargo-mutants lists the mutants of the protocol logic. An optimised build takes minutes, so this script
 compiles a random sample into one binary, in target/mutants, and selects the mutant at run time.
 Constants and functions that return `impl Trait` cannot be switched like that, and are not sampled.
-Mutants that fail no check are also run against the core's unit tests.
+Mutants that fail no check are also run against the core's unit tests. With `--seeds 0`, only those tests run.
 """
 
 import argparse
@@ -21,6 +21,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+from unit_tests import SLOWDOWN_LIMIT, UnitTests, limited
+
 ROOT = Path(__file__).resolve().parents[2]
 OUT = ROOT / "target/mutants"
 TREE = OUT / "tree"
@@ -32,10 +34,6 @@ NOT_PROTOCOL = ["coalesce.rs", "lossy.rs", "pattern.rs"]
 NOT_PROTOCOL += [f"core/src/node/{name}.rs" for name in ("journal", "simulation")]
 
 SEEDS_PER_RUN = 10
-MEMORY_LIMIT = 8 << 30
-# A mutant that takes this many times the CPU time of the original counts as hanging.
-SLOWDOWN_LIMIT = 4
-UNIT_TEST_CPU_SECONDS = 300
 
 # Figures of `explore` for which more is worse.
 COSTS = [
@@ -64,6 +62,21 @@ static SELECT: extern "C" fn() = {
         unsafe { MUTANT = std::env::var("MUTANT").map_or(0, |it| it.parse().unwrap()) };
     }
     select
+};
+// The mutants whose functions have run, which a program lists as it exits.
+static mut REACHED: [bool; (1 << 24) + 1] = [false; (1 << 24) + 1];
+#[used]
+#[unsafe(link_section = ".fini_array")]
+static LIST: extern "C" fn() = {
+    extern crate std;
+    extern "C" fn list() {
+        if std::env::var_os("REACHED").is_some() {
+            for number in NUMBERS.into_iter().filter(|number| unsafe { REACHED[*number] }) {
+                std::println!("reached {number}");
+            }
+        }
+    }
+    list
 };
 """
 
@@ -128,7 +141,8 @@ def weave(text: str, mutants: list[Mutant]) -> tuple[str, dict[Mutant, range]]:
         for mutant in variants:
             first = woven.count("\n") + 1
             body = text[start : mutant.span[0]] + mutant.replacement + text[mutant.span[1] : end]
-            woven += f"if unsafe {{ crate::MUTANT }} == {mutant.number} {{ {body} }} else\n"
+            is_selected = f"crate::REACHED[{mutant.number}] = true; crate::MUTANT == {mutant.number}"
+            woven += f"if unsafe {{ {is_selected} }} {{ {body} }} else\n"
             lines[mutant] = range(first, woven.count("\n") + 1)
         woven, done = woven + "{" + text[start:end] + "}\n}", end
     return woven + text[done:], lines
@@ -147,7 +161,7 @@ def write_tree(mutants: list[Mutant]) -> dict[Mutant, range]:
             lines |= found
             text = text.replace("#![forbid(unsafe_code)]", "#![allow(warnings, unsafe_code)]")
             if file == "core/src/lib.rs":
-                text += SWITCH
+                text += f"{SWITCH}const NUMBERS: [usize; {len(mutants)}] = {[it.number for it in mutants]};\n"
             content = text.encode()
         copy = TREE / file
         if not copy.exists() or copy.read_bytes() != content:
@@ -184,19 +198,6 @@ def build_tests(package: str, name: str) -> Path:
     return Path(next(it["executable"] for it in artifacts if it.get("executable")))
 
 
-def limited(program: Path, cpu_limit: float) -> list[str]:
-    """Returns a command that runs a program with limits on its CPU time and memory."""
-    limits = f"ulimit -t {int(cpu_limit) + 1} -v {MEMORY_LIMIT >> 10}"
-    return ["bash", "-c", f'{limits} && exec "$@"', "-", str(program)]
-
-
-def unit_tests_pass(program: Path, number: int) -> bool:
-    command = limited(program, UNIT_TEST_CPU_SECONDS)
-    options = {"MUTANT": str(number)}
-    folder = TREE / "core/tests/unit"
-    return subprocess.run(command, cwd=folder, env=options, capture_output=True, check=False).returncode == 0
-
-
 def explore(program: Path, number: int, first: int, cpu_limit: float) -> tuple[str | None, str, float]:
     """Runs some seeds. Returns the first failure, the results as JSON, and the CPU time."""
     result = OUT / f"results/{number}-{first}.json"
@@ -230,35 +231,10 @@ def regression(original: list[str], mutated: list[str]) -> str | None:
     return None
 
 
-def report_unit_tests(mutants: list[Mutant]) -> None:
-    """Prints which of the mutants that no check has caught fail a unit test."""
-    program = build_tests("serf-test-core", "core")
-    if not unit_tests_pass(program, 0):
-        sys.exit("error: the unit tests fail without a mutant")
-    for mutant in mutants:
-        verdict = "pass" if unit_tests_pass(program, mutant.number) else "fail"
-        print(f"unit tests {verdict} {mutant.number:8} {mutant.name}", flush=True)
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--count", type=int, default=60, help="viable mutants to test (default: 60)")
-    parser.add_argument("--files", nargs="+", default=PROTOCOL, help="globs below core/src (default: the protocol)")
-    parser.add_argument("--sample", type=int, default=0, help="selects another random sample")
-    parser.add_argument("--seeds", type=int, default=200, help="seeds for each mutant (default: 200)")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="mutants to test at once")
-    parser.add_argument("--only", type=int, nargs="*", help="test only the mutants with these numbers")
-    args = parser.parse_args()
-
-    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    (OUT / "results").mkdir(parents=True, exist_ok=True)
-    mutants = viable(shuffled_mutants(args.files, args.sample, 2 * args.count))[: args.count]
-    print(f"building {len(mutants)} viable mutants", flush=True)
-    program = build(mutants)
-    mutants = [mutant for mutant in mutants if args.only is None or mutant.number in args.only]
-    runs = range(0, args.seeds, SEEDS_PER_RUN) if mutants else range(0)
-
-    with ThreadPoolExecutor(args.jobs) as pool:
+def missed_by_seeds(program: Path, mutants: list[Mutant], seeds: int, jobs: int) -> list[Mutant]:
+    """Prints what the seeds make of each mutant, and returns those that fail no check."""
+    runs = range(0, seeds, SEEDS_PER_RUN)
+    with ThreadPoolExecutor(jobs) as pool:
         original = list(pool.map(lambda first: explore(program, 0, first, 3600), runs))
         if failures := [failure for failure, _, _ in original if failure]:
             sys.exit(f"error: the simulator fails without a mutant: {failures}")
@@ -284,8 +260,42 @@ def main() -> None:
             if verdict != "caught":
                 missed.append(mutant)
     print(", ".join(f"{totals[verdict]} {verdict}" for verdict in ("caught", "worse", "survived", "no effect")))
-    if missed:
-        report_unit_tests(missed)
+    return missed
+
+
+def report_unit_tests(mutants: list[Mutant], seconds: float, jobs: int) -> None:
+    """Prints which mutants fail a unit test."""
+    tests = UnitTests(build_tests("serf-test-core", "core"), TREE / "core/tests/unit", jobs)
+    caught = 0
+    with ThreadPoolExecutor(jobs) as pool:
+        failures = pool.map(lambda mutant: tests.first_failure(mutant.number, seconds), mutants)
+        for mutant, failure in zip(mutants, failures, strict=True):
+            caught += bool(failure)
+            verdict, detail = ("fail", f" ({failure})") if failure else ("pass", "")
+            print(f"unit tests {verdict} {mutant.number:8} {mutant.name}{detail}", flush=True)
+    print(f"{caught} of {len(mutants)} fail a unit test")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--count", type=int, default=60, help="viable mutants to test (default: 60)")
+    parser.add_argument("--files", nargs="+", default=PROTOCOL, help="globs below core/src (default: the protocol)")
+    parser.add_argument("--sample", type=int, default=0, help="selects another random sample")
+    parser.add_argument("--seeds", type=int, default=200, help="seeds for each mutant (default: 200)")
+    parser.add_argument("--test-seconds", type=float, default=math.inf, help="CPU time of each mutant's unit tests")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="mutants to test at once")
+    parser.add_argument("--only", type=int, nargs="*", help="test only the mutants with these numbers")
+    args = parser.parse_args()
+
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    (OUT / "results").mkdir(parents=True, exist_ok=True)
+    mutants = viable(shuffled_mutants(args.files, args.sample, 2 * args.count))[: args.count]
+    print(f"building {len(mutants)} viable mutants", flush=True)
+    chosen = [mutant for mutant in mutants if args.only is None or mutant.number in args.only]
+    if args.seeds and chosen:
+        chosen = missed_by_seeds(build(mutants), chosen, args.seeds, args.jobs)
+    if chosen:
+        report_unit_tests(chosen, args.test_seconds, args.jobs)
 
 
 if __name__ == "__main__":

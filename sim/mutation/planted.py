@@ -12,7 +12,8 @@ import sys
 import tomllib
 from pathlib import Path
 
-from mutants import ROOT, TREE, Mutant, build, build_tests, limited
+from mutants import ROOT, TREE, Mutant, build, build_tests
+from unit_tests import limited
 
 # A check that takes more CPU time has found a hang.
 SEED_SECONDS = 120

@@ -38,6 +38,8 @@ pub(crate) struct SilentPeer {
     pub(crate) addr: SocketAddr,
     /// The timeouts since its last ack.
     pub(crate) timeouts: u8,
+    /// The same, or the losses of large packets if those are more.
+    pub(crate) failures: u8,
     /// Whether its path has passed small packets between the losses of large ones.
     pub(crate) loses_large_packets: bool,
 }
@@ -129,7 +131,7 @@ impl Links {
 
     pub(super) fn on_detour(&mut self, peer: PeerId) {
         if let Some(link) = self.by_peer.get_mut(&peer) {
-            link.on_detour();
+            link.is_on_detour = true;
         }
     }
 
@@ -218,7 +220,7 @@ impl Links {
         let from = Place::of_link(&link.peer);
         // The wait on a detour is probably the relay's. It must not empty the budget of the peer's
         // site, or make this node look ailing.
-        let begins_to_lag = !link.is_on_detour() && cx.on_round_trip(from, round_trip, seen);
+        let begins_to_lag = !link.is_on_detour && cx.on_round_trip(from, round_trip, seen);
         let is_of_child = link.items().next().is_some_and(|item| item.is_forwarded);
         let items = link.on_ack(seq, flight, cx);
         if link.idle_since().is_some() {
@@ -255,6 +257,7 @@ impl Links {
                         position: link.peer.position,
                         addr: link.peer.dest.addr,
                         timeouts,
+                        failures: link.failures(),
                         loses_large_packets: link.loses_large_packets(),
                     });
                 }

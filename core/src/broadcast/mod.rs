@@ -183,7 +183,7 @@ impl Broadcast {
         let ring = self.ring.view(members.table());
         let after = members.own(cx).profile.position;
         let sector = Sector { after, span };
-        if tree::hands_back(sector, ring, &self.links, cx) {
+        if tree::hands_back(sector, &self.links, cx) {
             return 0;
         }
         let known = ring.members(sector).len();

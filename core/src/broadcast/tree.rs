@@ -17,7 +17,7 @@ use crate::context::Cx;
 use crate::context::budget::Site;
 use crate::context::delay::TIMEOUT_MARGIN;
 use crate::context::peer::{Peer, PeerId};
-use crate::member::{HOST_BITS, Profile};
+use crate::member::HOST_BITS;
 use crate::membership::table::record::{Record, State};
 
 /// A child becomes a leaf if its link is this many times slower than its successor's.
@@ -153,10 +153,7 @@ fn choose_entry(
     links: &Links,
     cx: &Cx,
 ) -> Option<usize> {
-    let is_near = Site::at(ring.position(members.start)) == cx.site;
-    // In a lasting overload one forwarder's link cannot keep up, and would drop what it has queued.
-    let is_behind = |link: &Link| link.queue_age(cx.now) > cx.params.probe_interval;
-    if is_near || links.active().any(is_behind) {
+    if Site::at(ring.position(members.start)) == cx.site {
         return None;
     }
     let can_forward = |&index: &usize| {
@@ -169,31 +166,12 @@ fn choose_entry(
     Some((members.start..last).find(can_forward).unwrap_or(last))
 }
 
-/// Returns true if this node should leave a sector to its parent.
-pub(super) fn hands_back(sector: Sector, ring: RingView<'_>, links: &Links, cx: &Cx) -> bool {
-    let is_troubled = |link: &Link| link.is_silent() || link.is_outrun(cx);
-    if !cx.has_late_peers() && !links.active().any(is_troubled) {
-        return false;
-    }
-    // A forwarder cannot make senders wait, so the surplus has to return to their own links.
-    let is_outrun = |link: &Link| link.is_outrun(cx) && sector.contains(link.peer.position);
-    links.active().any(is_outrun) || is_far_from(sector, ring, links, cx)
-}
-
-/// Returns true if this node is badly placed to forward to a sector.
+/// Returns true if this node should leave a sector to its parent, because a child there has fallen behind.
 ///
-/// That is so if at least half of its children there lag, or all have been bypassed. One child is
-/// never enough, because it may be the sick one. With several, this node is probably far away or
-/// cut off, which its prompt ack does not show to its parent.
-fn is_far_from(sector: Sector, ring: RingView<'_>, links: &Links, cx: &Cx) -> bool {
-    let (mut children, mut lagging, mut timed_out) = (0, 0, 0);
-    for (members, _) in ring.split(sector) {
-        let Profile { addr, id, .. } = *ring.get(members.start).profile;
-        children += 1;
-        lagging += usize::from(!cx.is_ailing(addr) && !cx.peer_lag(addr).is_zero());
-        timed_out += usize::from(links.get(id).is_some_and(|it| it.is_bypassed));
-    }
-    (lagging > 1 && lagging * 2 >= children) || (timed_out > 1 && timed_out == children)
+/// A forwarder cannot make senders wait, so the surplus has to return to their own links.
+pub(super) fn hands_back(sector: Sector, links: &Links, cx: &Cx) -> bool {
+    let is_outrun = |link: &Link| link.is_outrun(cx) && sector.contains(link.peer.position);
+    links.active().any(is_outrun)
 }
 
 /// Returns true if only this node seems unable to reach one of its children in a sector.

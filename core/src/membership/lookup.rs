@@ -82,21 +82,6 @@ impl Members {
         self.get(slot).map_or(Duration::ZERO, lag)
     }
 
-    /// Pings the peer that has last been late, if a silent member lags only because it may share that peer's link.
-    ///
-    /// Nothing else may be sent to that peer for a long time. Without its prompt ack, a queue that has long drained would
-    /// delay the detection of every failure.
-    pub(crate) fn test_shared_delay(&self, silent: Slot, cx: &mut Cx) {
-        let place = self.get(silent).map(|it| Place::of_member(&it.profile));
-        let Some(addr) = place.and_then(|place| cx.take_peer_to_test(place)) else {
-            return;
-        };
-        let mut members = self.table.iter().map(|(_, record)| &record.profile);
-        if let Some(peer) = members.find(|member| member.addr == addr) {
-            cx.test_delay(peer);
-        }
-    }
-
     /// Pings the members of a small cluster that may not be behind the link which makes others late.
     #[inline]
     pub(crate) fn test_members(&self, cx: &mut Cx) {

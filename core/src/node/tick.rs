@@ -320,13 +320,16 @@ impl Node {
             if silent.timeouts > 1 {
                 self.transport.envelope.on_timeout(silent.addr, cx);
             }
-            if self.paths.on_missed_ack(
-                silent.addr,
-                Site::at(silent.position),
-                silent.timeouts,
-                members,
-                cx,
-            ) && let Some(slot) = self.broadcast.slot_of(silent.id, silent.position, members)
+            // A relay that passes only polls is as useless as a silent one. A direct path of that kind would win any search.
+            let timeouts = match self.paths.is_relayed(silent.addr) {
+                true => silent.failures,
+                false => silent.timeouts,
+            };
+            let site = Site::at(silent.position);
+            if self
+                .paths
+                .on_missed_ack(silent.addr, site, timeouts, members, cx)
+                && let Some(slot) = self.broadcast.slot_of(silent.id, silent.position, members)
             {
                 self.paths.on_link_timeout(slot, members, cx);
                 if silent.loses_large_packets {

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::Detector;
 use crate::context::Cx;
-use crate::context::delay::pings::Purpose;
 use crate::context::dest::{Dest, given_or};
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
@@ -60,7 +59,6 @@ impl Detector {
         }
         self.watch_helping(cx);
         cx.ping(seq, &name, target);
-        cx.delays.pings.mark(Purpose::ForPeer);
     }
 
     /// Forwards an ack to the requester. Returns `false` if no indirect probe matches.

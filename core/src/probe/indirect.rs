@@ -37,7 +37,6 @@ impl Detector {
         }
         probe.is_lagging = true;
         members.test_members(cx);
-        members.test_shared_delay(probe.slot, cx);
         let next_step = due.min(cx.now + cx.params.probe_timeout);
         cx.timers.set(Timer::ProbeTimeout, next_step);
         cx.timers.set(Timer::Probe, probe.end);

@@ -43,9 +43,7 @@ impl Detector {
             self.census.take_if(|census| !census.on_late_ack(slot));
         }
         let record = members.get(slot).filter(|it| it.profile.addr == from)?;
-        if is_late && ping.purpose == Purpose::ForPeer {
-            cx.on_late_helped_ack(Place::of_member(&record.profile), round_trip);
-        } else if is_late || !ping.is_repeated {
+        if is_late || !ping.is_repeated {
             // The ack of a repeated ping may answer an earlier copy, and only seem prompt (Karn's
             // rule, RFC 6298, section 3). It therefore counts only if it is late even for the last
             // copy.

@@ -120,12 +120,12 @@ impl RepairHandler<'_> {
     /// Returns `true` if the neighbours are to be offered what a repair has just brought. Unless that is a backlog, it is a guess.
     ///
     /// A broadcast misses whole ranges of the ring, so they probably lack it too. Their own probes would find it only
-    /// for one member after another.
+    /// for one member after another. That is evidence, so the polls of a small side of a partition must not crowd it out.
     pub(super) fn may_pass_on(&mut self, topic: Topic) -> bool {
         let cost = 2 * COST_OF_REPAIR;
         self.repair.is_receiving_backlog(topic, self.cx)
             || topic != Topic::Members
-                && self.cx.try_spend(self.cx.site, Priority::Speculative, cost)
+                && self.cx.try_spend(self.cx.site, Priority::Evidence, cost)
     }
 
     /// Returns `true` if no offer has led to a repair of a topic lately.

@@ -182,11 +182,8 @@ impl Link {
             return;
         }
         if packet.paid > 0 {
-            // A refund alone would leave nothing to pay for the guesses that a lossy path drops. But a policer between
-            // two sites passes small packets best, so polls that earned further polls could keep it full.
-            if self.site() == cx.site || !packet.items.is_empty() {
-                cx.earn(self.site(), POLLS_PER_ANSWER);
-            }
+            // A refund alone would leave nothing to pay for the guesses that a lossy path drops.
+            cx.earn(self.site(), POLLS_PER_ANSWER);
         } else if self.has_timed_out_lately(cx) {
             // A path that loses nothing needs no recovery. Without tags, its traffic would pay for guesses on a full link.
             cx.earn(self.site(), POLLS_PER_DELIVERY);

@@ -88,8 +88,8 @@ pub(super) struct Link {
     pub(super) round_trip: RoundTrip,
     window: Window,
     last_sent: Instant,
-    /// When a packet last took a detour.
-    last_detour: Option<Instant>,
+    /// Whether the last packet has taken a detour.
+    pub(super) is_on_detour: bool,
     /// Whether the last packet with items was a large one. Only then does a queue on the path slow
     /// this link down, because small packets add little to it.
     is_loading: bool,
@@ -125,7 +125,7 @@ impl Link {
             round_trip: RoundTrip::guess(usual),
             window: Window::default(),
             last_sent: Instant::ZERO,
-            last_detour: None,
+            is_on_detour: false,
             is_loading: false,
             last_timeout: Instant::ZERO,
             last_queue: Instant::ZERO,
@@ -250,6 +250,7 @@ impl Link {
             cx.spend(self.site(), paid);
         }
         self.last_sent = cx.now;
+        self.is_on_detour = false;
         self.unanswered_since.get_or_insert(cx.now);
         self.in_flight.push_back(InFlight {
             seq,
@@ -261,26 +262,10 @@ impl Link {
         self.in_flight.back().map_or(&[], |packet| &packet.items)
     }
 
-    /// Notes that the last packet has taken a detour.
-    pub(super) const fn on_detour(&mut self) {
-        self.last_detour = Some(self.last_sent);
-    }
-
-    /// Returns `true` if the last packet has taken a detour.
-    pub(super) fn is_on_detour(&self) -> bool {
-        self.last_detour == Some(self.last_sent)
-    }
-
     /// Handles an ack, and returns the packet's items that no other ack has covered.
     pub(super) fn on_ack(&mut self, seq: u32, flight: Flight, cx: &mut Cx) -> Vec<Item> {
         self.settle(seq, flight, cx);
-        // A sample from a path that the link has left does not count (compare RFC 9000,
-        // section 9.4). The delay of a distant relay would lengthen the timeouts of the direct path
-        // for dozens of acks.
-        let has_left_path = |detour| flight.sent <= detour && detour < self.last_sent;
-        if !self.last_detour.is_some_and(has_left_path) {
-            self.measure(flight, cx);
-        }
+        self.measure(flight, cx);
         // A peer that was only late would have acknowledged an earlier packet first.
         if self.is_silent() && flight.sent >= self.last_timeout {
             cx.on_lost_packet(self.peer.dest.addr);
@@ -372,7 +357,6 @@ impl Link {
 
     /// Queues the packets in flight again, because they took a path that does not work.
     pub(super) fn resend(&mut self) {
-        let was_narrow = self.loses_large_packets();
         self.reset_timeouts();
         let lost = self.in_flight.drain(..).flat_map(|packet| packet.items);
         for item in lost.rev() {
@@ -382,16 +366,17 @@ impl Link {
         for item in &mut self.queue {
             // The members behind the peer were probably out of reach too, and it is closer to them.
             item.is_reclaimed = false;
-            // Attempts limit the traffic to a peer that is gone, but this one has answered.
-            if was_narrow {
-                item.attempts = item.attempts.min(1);
-            }
         }
     }
 
     /// Returns the number of consecutive timeouts, if the latest has just happened.
     pub(super) fn fresh_timeouts(&self, now: Instant) -> Option<u8> {
         (self.timeouts > 0 && self.last_timeout == now).then_some(self.timeouts)
+    }
+
+    /// Returns the timeouts in a row. Those of large packets count even if polls were acknowledged in between.
+    pub(super) fn failures(&self) -> u8 {
+        self.timeouts.max(self.losses)
     }
 
     /// Forgets the timeouts of a peer that has returned.

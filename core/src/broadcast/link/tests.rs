@@ -139,26 +139,6 @@ fn a_packet_that_more_than_a_window_has_overtaken_is_lost_before_its_timeout() {
     assert_eq!([15, 16].map(is_lost_after), [false, true]);
 }
 
-#[test]
-fn the_late_ack_of_a_detour_that_has_ended_lengthens_no_timeout() {
-    let timeout_after = |packets: &[u32]| {
-        let mut cx = Cx::alone(Config::lan());
-        let sent = cx.now;
-        let mut link = link_after(&[1], &mut cx);
-        link.on_detour();
-        for &seq in packets {
-            cx.now = cx.now + Duration::from_millis(1);
-            link.transmit(seq, ROOM, &mut cx);
-        }
-        let acked = sent + Duration::from_millis(600);
-        link.on_ack(1, Flight { sent, acked }, &mut cx);
-        link.round_trip
-            .timeout(Duration::from_millis(20))
-            .as_millis()
-    };
-    assert_eq!([timeout_after(&[]), timeout_after(&[2])], [1_200, 20]);
-}
-
 /// Queues a copy that bypasses another peer.
 fn push_bypass(link: &mut Link, cx: &mut Cx) {
     let mut item = Item::new([0; 10].into(), 10, cx.now);

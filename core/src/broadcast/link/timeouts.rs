@@ -10,9 +10,6 @@ use crate::context::delay::{Place, TIMEOUT_MARGIN, retry_margin};
 use crate::limits::LIFETIME_PROBES;
 use crate::time::Instant;
 
-/// Transmissions after which an item is dropped.
-const MAX_ATTEMPTS: u8 = 8;
-
 /// The timeouts for which a silent peer keeps its ranges, at most.
 const BYPASS_TIMEOUTS: u32 = 4;
 
@@ -31,10 +28,8 @@ impl Link {
         };
         let timeout = self.timeout(margin, cx);
         // The timeout doubles as in RFC 6298, section 5.5, but the first few do not count: on a
-        // lossy path, each doubling would delay an event. Large losses count too, because the ack
-        // of each poll resets `timeouts`.
-        let failures = self.timeouts.max(self.losses);
-        let doublings = failures.saturating_sub(BACKOFF_TIMEOUTS).min(16);
+        // lossy path, each doubling would delay an event.
+        let doublings = self.failures().saturating_sub(BACKOFF_TIMEOUTS).min(16);
         let backoff = (timeout * (1 << doublings)).min(cx.params.probe_interval);
         // While the packets ahead of it are arriving, this one is probably in the same queue. TCP
         // restarts its timer on each new ack for that reason (RFC 6298, section 5.3).
@@ -97,11 +92,9 @@ impl Link {
             if item.is_sent_once {
                 // Only its start was paid for. The rest makes the next one wait, if the path keeps losing them.
                 cx.write_off(self.site(), item.size);
-            } else if item.attempts < MAX_ATTEMPTS {
+            } else {
                 self.queued_bytes += item.size;
                 self.queue.push_front(item);
-            } else {
-                cx.counters.link_drops += 1;
             }
         }
         // The peer answers, but its path may drop all large packets. Ordinary loss looks the same at first, so a bypass that

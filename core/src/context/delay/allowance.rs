@@ -50,8 +50,6 @@ pub(super) struct SharedDelay {
     previous: Option<SocketAddr>,
     /// Since when there has been a delay without a break.
     since: Instant,
-    /// Until then, a ping that tests the delay may still be answered.
-    tested_until: Instant,
 }
 
 impl SharedDelay {
@@ -64,16 +62,6 @@ impl SharedDelay {
     /// Returns `true` if this peer is one of the last two that were late.
     pub(super) fn stems_from(&self, peer: SocketAddr) -> bool {
         self.latest.is_some_and(|(latest, _)| latest == peer) || self.previous == Some(peer)
-    }
-
-    /// Returns the peer that was late last, unless there is no delay or a ping to test it is in flight.
-    pub(super) fn take_peer_to_test(&mut self, now: Instant) -> Option<SocketAddr> {
-        let delay = self.allowance.at(now);
-        if delay.is_zero() || now < self.tested_until {
-            return None;
-        }
-        self.tested_until = now + delay;
-        self.latest.map(|(peer, _)| peer)
     }
 
     /// Notes that a peer needs `delay`.

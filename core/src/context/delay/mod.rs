@@ -225,18 +225,6 @@ impl Cx {
         }
     }
 
-    /// Notes a late ack to a ping that this node has sent as a helper.
-    ///
-    /// It counts only for the site. The prober has found the peer silent, and finds out by itself
-    /// whether that has only paused.
-    pub(crate) fn on_late_helped_ack(&mut self, from: Place, round_trip: Duration) {
-        if !self.allows_for_delays() {
-            return;
-        }
-        self.on_queue(from, round_trip);
-        self.on_late_member(from, round_trip, self.is_sick(from));
-    }
-
     /// Returns `true` if a peer is known to be late while its site is not. Its trouble says nothing about the site, or about
     /// this node.
     #[inline]

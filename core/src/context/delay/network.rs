@@ -4,7 +4,6 @@
 //! members would then be marked as failed. Three things suggest such a link: many suspects at once,
 //! several suspects beside many peers that lag, and the return of many failed members.
 
-use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::{MAX_LAG_PROBES, Place};
@@ -23,20 +22,15 @@ const REUNION_PROBES: u32 = 120;
 pub(crate) const MAX_SICK_MEMBERS: usize = 4;
 
 impl Cx {
-    /// Returns `true` if a member has warned of a full link, or more peers lag than chance explains.
+    /// Returns `true` if a member has warned of a full link, or more peers lag than chance explains. Those that say that they are
+    /// ailing have an explanation, and do not count.
     pub(crate) fn has_sign_of_full_link(&self) -> bool {
         let records = &self.delays.records;
         let is_warned = |region| records.has_warning_of(region, self.now);
-        records.regions().any(is_warned) || self.has_more_lagging_peers(MAX_SICK_MEMBERS)
-    }
-
-    /// Returns `true` if more than `limit` peers lag. Those that say that they are ailing have an explanation, and do not count.
-    pub(crate) fn has_more_lagging_peers(&self, limit: usize) -> bool {
-        let late = self.delays.records.late_peers(self.now);
-        let mut lagging = late.filter(|&(peer, delay)| {
+        let mut lagging = records.late_peers(self.now).filter(|&(peer, delay)| {
             !self.lag_at(delay).is_zero() && !self.delays.ailing.has_declared(peer)
         });
-        lagging.nth(limit).is_some()
+        records.regions().any(is_warned) || lagging.nth(MAX_SICK_MEMBERS).is_some()
     }
 
     /// Returns `true` if a packet to a member would probably wait in a queue.
@@ -98,15 +92,6 @@ impl Cx {
             0 => delay.min(self.params.probe_interval),
             _ => delay,
         }
-    }
-
-    /// Returns a peer to ping now, if a member lags only because of the outage. Its prompt ack would end that lag.
-    pub(crate) fn take_peer_to_test(&mut self, member: Place) -> Option<SocketAddr> {
-        if self.lag(member) <= self.own_lag(member) {
-            return None;
-        }
-        let records = &mut self.delays.records;
-        records.take_peer_to_test(member.region, self.now)
     }
 
     /// Returns the part of a member's lag that it has shown itself, or that its whole site has. It does not depend on an outage.

@@ -34,10 +34,8 @@ pub(crate) struct TimedPing {
 /// Why a ping was sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Purpose {
-    /// This node wants to know whether the member is running.
+    /// This node, or one that it helps, wants to know whether the member is running.
     Liveness,
-    /// Another node has asked for it.
-    ForPeer,
     /// Only its round trip matters, so no other part waits for the ack.
     Delay,
 }

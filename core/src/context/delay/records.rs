@@ -207,15 +207,6 @@ impl Records {
         site.partial.on_late(from.addr, delay, now, probe_interval);
     }
 
-    /// Returns the peer to ping in order to test the delay of
-    /// [a part of a site](Self::of_part_of_site), if a test is due.
-    ///
-    /// Its prompt ack would end that delay.
-    pub(super) fn take_peer_to_test(&mut self, region: u16, now: Instant) -> Option<SocketAddr> {
-        let site = self.sites.iter_mut().find(|it| it.region == region)?;
-        site.partial.take_peer_to_test(now)
-    }
-
     /// Notes that a peer has declared itself ailing, which explains its late acks better than a shared link.
     pub(super) fn on_ailing_peer(&mut self, addr: SocketAddr) {
         for site in self

@@ -73,9 +73,11 @@ fn the_delay_of_an_outage_ends_with_a_prompt_ack_of_either_peer_that_has_shown_i
 
 #[test]
 fn peers_that_have_only_met_a_short_queue_do_not_lag() {
-    let mut cx = after(&[(place(0, 1), LATE)]);
-    cx.on_round_trip(place(0, 2), LATE / 9, Seen::Queue);
-    assert!(cx.has_more_lagging_peers(0) && !cx.has_more_lagging_peers(1));
+    let mut cx = after(&[1, 2, 3, 4].map(|region| (place(region, 1), LATE)));
+    cx.on_round_trip(place(5, 1), LATE / 9, Seen::Queue);
+    assert!(!cx.has_sign_of_full_link());
+    cx.on_round_trip(place(5, 1), LATE, Seen::Nothing);
+    assert!(cx.has_sign_of_full_link());
 }
 
 #[test]

@@ -119,13 +119,8 @@ impl Members {
         // A full link shows in late acks long before an eighth of the members are suspects. Distant members show the same
         // without any harm, and must not delay an isolated failure.
         let may_share_link = || self.has_more_steady_suspects(1) && cx.has_sign_of_full_link();
-        // Members that flap do not count as suspects, or a few sick ones would delay every
-        // detection. Very many of them count after all, because the members behind a full link keep
-        // refuting.
-        if self.has_more_steady_suspects(sick)
-            || self.flapping.0.len() > 2 * sick
-            || may_share_link()
-        {
+        // Members that flap do not count as suspects, or a few sick ones would delay every detection.
+        if self.has_more_steady_suspects(sick) || may_share_link() {
             cx.on_outage();
         }
     }

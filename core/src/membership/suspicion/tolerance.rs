@@ -125,13 +125,7 @@ impl Members {
         };
         let place = Place::of_member(&record.profile);
         let lag = cx.lag(place);
-        // One late peer may only have paused, which must not delay the detection of another member.
-        let has_returned_to_full_link =
-            || cx.partition.has_separated(slot) && cx.has_more_lagging_peers(1);
-        let wait = if cx.is_in_outage() && has_returned_to_full_link() {
-            // Its refutation is behind the backlog of the partition, and so may be the warning of that.
-            lag.max(cx.delay_of_warning()) * 4
-        } else if cx.is_in_outage() && cx.has_just_returned(slot) {
+        let wait = if cx.is_in_outage() && cx.has_just_returned(slot) {
             // The backlog can fill the link before any ack shows that.
             lag.max(cx.delay_of_warning()) * 2
         } else if lag > cx.own_lag(place) {

@@ -70,7 +70,6 @@ impl Members {
             let wanted = self.time_to_refute(slot, cx) * 5 / 4;
             if !wanted.is_zero() && self.table.age(slot, cx.now) < wanted {
                 suspicion.move_verdict(|at| at.max(cx.now + cx.params.probe_timeout));
-                self.test_shared_delay(slot, cx);
             }
             let mut is_verdict = suspicion.take_verdict(cx.now);
             if !is_verdict && suspicion.wake() <= cx.now {
@@ -194,13 +193,10 @@ impl Members {
 
     /// Returns a further wait for a suspect that would fail now, if it lags. The wait is short, because one prompt ack
     /// can end that lag.
-    fn defer(&self, slot: Slot, suspicion: &Suspicion, cx: &mut Cx) -> Option<(Stage, Instant)> {
+    fn defer(&self, slot: Slot, suspicion: &Suspicion, cx: &Cx) -> Option<(Stage, Instant)> {
         let time = self.time_to_refute(slot, cx);
-        if time.is_zero() || suspicion.deadline() + time <= cx.now {
-            return None;
-        }
-        self.test_shared_delay(slot, cx);
-        Some((Stage::Deferred, cx.now + cx.params.probe_timeout))
+        let may_answer = !time.is_zero() && cx.now < suspicion.deadline() + time;
+        may_answer.then(|| (Stage::Deferred, cx.now + cx.params.probe_timeout))
     }
 
     /// Returns `true` if an optional ping may be sent. The first ping of a last round is never optional.

@@ -37,35 +37,6 @@ impl Cluster {
 }
 
 #[test]
-fn a_forwarder_hands_its_range_back_if_most_of_its_children_lag_and_not_if_one_does() {
-    for (lagging, hands_back) in [(2..3, false), (2..7, true)] {
-        let mut cluster = Cluster::joined(SIZE, Config::lan());
-        for child in lagging {
-            cluster.give_ack(1, child, 2 * SECOND);
-            cluster.give_ack(1, 0, Duration::ZERO);
-        }
-        let before = cluster.nodes[0].counters().relays_bypassed;
-        cluster.send(0, "0");
-        cluster.run(AT_ONCE);
-        let bypassed = cluster.nodes[0].counters().relays_bypassed - before;
-        assert_eq!(bypassed, u64::from(hands_back));
-        assert!((0..SIZE).all(|at| cluster.has_numbered(at, 1)));
-    }
-}
-
-#[test]
-fn a_forwarder_that_was_cut_off_from_its_children_hands_its_range_back() {
-    let mut cluster = Cluster::joined(SIZE, Config::lan());
-    cluster.sever(1..2, 2..SIZE);
-    cluster.send(0, "0");
-    cluster.run(25 * AT_ONCE);
-    let before = cluster.nodes[0].counters().relays_bypassed;
-    cluster.send(0, "1");
-    cluster.run(AT_ONCE);
-    assert_eq!(cluster.nodes[0].counters().relays_bypassed - before, 1);
-}
-
-#[test]
 fn a_member_that_only_its_forwarder_cannot_reach_gets_events_from_the_parent() {
     let config = Config {
         indirect_checks: 0,
