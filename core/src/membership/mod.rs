@@ -29,6 +29,8 @@ pub(crate) mod bans;
 mod delta;
 mod excluded;
 pub(crate) mod fanout;
+#[cfg(test)]
+pub(crate) mod fixture;
 mod intents;
 pub(crate) mod lookup;
 pub(crate) mod order;

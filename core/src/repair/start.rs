@@ -124,8 +124,7 @@ impl RepairHandler<'_> {
     pub(super) fn may_pass_on(&mut self, topic: Topic) -> bool {
         let cost = 2 * COST_OF_REPAIR;
         self.repair.is_receiving_backlog(topic, self.cx)
-            || topic != Topic::Members
-                && self.cx.try_spend(self.cx.site, Priority::Evidence, cost)
+            || topic != Topic::Members && self.cx.try_spend(self.cx.site, Priority::Evidence, cost)
     }
 
     /// Returns `true` if no offer has led to a repair of a topic lately.

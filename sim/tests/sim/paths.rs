@@ -136,3 +136,23 @@ fn a_bridge_between_scattered_halves_of_a_large_cluster_does_not_collapse() {
     assert!(report.held(), "{report}");
     assert_eq!(report.tally("running nodes taken for failed"), Some(0));
 }
+
+/// Three of the ten relays pass only small datagrams, and two members that stop keep the budgets low.
+#[test]
+fn a_large_message_mostly_gets_past_relays_that_drop_it() {
+    let trial = Trial::parse(
+        "lasts = '60s'
+        cluster = { nodes = 12, joined = true }
+        expect.pairs = true
+        work = [{ every = '700ms', from = '10s', until = '45s', message = { nodes = [0, 1], payload = 20000 } }]
+        fault = [
+            { at = '20s', crash.nodes = [11] },
+            { at = '30s', power_off.nodes = [10] },
+            { partition = { side = [0], other = [1] } },
+            { link = { mtu = 500, side = '2..5' } },
+        ]",
+    )
+    .unwrap();
+    let late = (0..300).filter(|&seed| !trial.run(seed).held()).count();
+    assert!(late <= 15, "a message was late in {late} of 300 seeds");
+}

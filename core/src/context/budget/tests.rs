@@ -124,5 +124,68 @@ fn late_peers_of_the_own_site_stop_first_retries_only_if_they_come_together() {
         cx.on_queue_ahead(cx.site);
         cx.can_afford(cx.site, Priority::Retry)
     };
-    assert_eq!([100, 1_000].map(can_retry_after), [false, true]);
+    assert_eq!([499, 500].map(can_retry_after), [false, true]);
+}
+
+#[test]
+fn guesses_towards_a_smaller_site_cost_as_many_times_more_up_to_sixteen() {
+    let packets_towards = |size| {
+        let mut cx = context();
+        cx.site = Site(2);
+        assert!(!cx.is_weighed(SITE));
+        cx.weigh(SITE, 100, size);
+        assert!(cx.is_weighed(SITE));
+        (
+            spend_all(Priority::Retry, &mut cx),
+            cx.is_much_smaller(SITE),
+        )
+    };
+    let expected = [(29, false), (20, false), (15, false), (12, true), (4, true)];
+    assert_eq!([200, 33, 25, 20, 1].map(packets_towards), expected);
+}
+
+#[test]
+fn a_budget_can_spare_what_leaves_half_of_it() {
+    let mut cx = context();
+    cx.spend(SITE, 1_000);
+    assert_eq!(
+        [1_000, 1_001].map(|bytes| cx.can_spare(SITE, bytes)),
+        [true, false]
+    );
+    assert!(!cx.is_short_of_budget());
+    cx.spend(SITE, 1_001);
+    assert!(cx.is_short_of_budget());
+}
+
+#[test]
+fn one_ping_of_a_late_peer_is_free_in_every_two_probe_intervals() {
+    let mut cx = context();
+    cx.spend(SITE, 10 * CAPACITY);
+    let is_sent_after = [0, 1_999, 1].map(|millis| {
+        cx.now = cx.now + Duration::from_millis(millis);
+        cx.try_to_test_queue(SITE)
+    });
+    assert_eq!(is_sent_after, [true, false, true]);
+}
+
+#[test]
+fn the_sites_beyond_the_limit_share_the_last_budget() {
+    let mut cx = context();
+    let sites = || (0..2 * MAX_SITES as u16).map(Site);
+    sites().take(MAX_SITES).for_each(|site| cx.spend(site, 1));
+    cx.spend(Site(1_000), 2 * CAPACITY);
+    let with_budget = sites().filter(|site| cx.can_afford(*site, Priority::Retry));
+    assert_eq!(with_budget.count(), MAX_SITES - 1);
+}
+
+#[test]
+fn a_budget_takes_no_memory_once_it_is_full_again() {
+    let mut cx = context();
+    cx.spend(SITE, 600);
+    let stored_after = [1, 1].map(|seconds| {
+        cx.now = cx.now + Duration::from_secs(seconds);
+        cx.reap_budgets();
+        cx.budgets.0.len()
+    });
+    assert_eq!(stored_after, [1, 0]);
 }

@@ -128,5 +128,10 @@ mod tests {
         let member = unknown_names.accuser("member".into(), &table);
         let member = member.expect("a member needs no room");
         assert_eq!(unknown_names.name(member, &table), Some(&name("member")));
+
+        unknown_names.clear();
+        let unknown = unknown_names.accuser("one more".into(), &table);
+        assert_eq!(unknown.map(Accuser::slot), Some(None));
+        assert_eq!(Accuser::member(5).slot(), Some(5));
     }
 }

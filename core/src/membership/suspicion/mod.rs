@@ -303,11 +303,10 @@ impl Suspicion {
         let latest = now + verdict_delay(config, self.scale);
         self.move_verdict(|at| (at + by).min(latest));
         let full = self.timeout(config);
-        let early_round = (self.wake + by).min(now + early_round_delay(config));
         let by = by.min((now + full).since(self.deadline));
         self.deadline = self.deadline + by;
         // Pings from before the stall prove nothing about the present.
-        self.enter(Stage::New, early_round.max(self.wake + by));
+        self.enter(Stage::New, self.wake + by);
         self.wake_for_last_round(config, now);
     }
 

@@ -1,6 +1,7 @@
 //! What a refused connection proves.
 
 use super::*;
+use crate::wire::message::IndirectPing;
 
 /// The time from a crash until all nodes know: the probe round, the probe and the grace period for
 /// a restart.
@@ -87,4 +88,33 @@ fn one_helper_that_does_not_answer_hides_no_crash() {
     cluster.run(FOUND);
     let refused = |it: &Node| it.counters().refused_probes > 0;
     assert!(cluster.nodes[..3].iter().any(refused));
+}
+
+#[test]
+fn a_helper_counts_the_requests_to_dial_a_stranger_or_too_many_members() {
+    let config = Config {
+        max_inbound_streams: 4,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(3, config);
+    let (source, target) = (name(1), name(2));
+    let node = &mut cluster.nodes[0];
+    let before = *node.counters();
+    for target_addr in [addr(9), addr(2), addr(2)] {
+        let dial = Message::IndirectDial(IndirectPing {
+            seq: 1,
+            target: (&target).into(),
+            target_addr,
+            nack: false,
+            source: addr(1),
+            source_name: (&source).into(),
+        });
+        node.handle_datagram(addr(1), &packet(&dial), cluster.now);
+    }
+    let after = node.counters();
+    assert_eq!(
+        after.dropped_unknown_member,
+        before.dropped_unknown_member + 1
+    );
+    assert_eq!(after.refused_helper_probes, 1);
 }

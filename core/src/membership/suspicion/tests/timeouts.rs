@@ -41,6 +41,12 @@ fn each_confirmation_advances_the_deadline() {
 }
 
 #[test]
+fn a_single_confirmation_that_is_wanted_is_waited_for() {
+    let bounds = (Duration::from_secs(2), Duration::from_secs(30));
+    assert_eq!([0, 1].map(|n| timeout(n, 1, bounds).as_secs()), [30, 2]);
+}
+
+#[test]
 fn a_late_confirmation_never_moves_the_deadline_into_the_past() {
     let (config, scale) = settings(2, 30);
     let start = Instant::from_millis(500);
@@ -138,7 +144,7 @@ proptest! {
 
 #[test]
 fn a_ping_can_be_answered_until_the_very_end_of_its_round() {
-    let mut cx = crate::context::Cx::alone(Config::lan());
+    let mut cx = Cx::alone(Config::lan());
     let mut pings = pings::Pings::default();
     pings.send(1, &mut cx);
     cx.now = cx.now + round_time(&cx.params);

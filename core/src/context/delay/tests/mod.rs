@@ -1,3 +1,10 @@
+//! Tests of the records of delay.
+
+mod ailing;
+mod limits;
+
+use alloc::vec::Vec;
+
 use super::*;
 use crate::Config;
 use crate::context::budget::{Priority, Site};
@@ -10,6 +17,14 @@ fn place(region: u16, host: u8) -> Place {
         addr: SocketAddr::from(([10, region as u8, 0, host], 7946)),
         region,
     }
+}
+
+const fn millis(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
+fn wait(time: u64, cx: &mut Cx) {
+    cx.now = cx.now + millis(time);
 }
 
 fn after(acks: &[(Place, Duration)]) -> Cx {
@@ -214,61 +229,6 @@ fn short_queues_do_not_shorten_the_delay_of_an_outage() {
 }
 
 #[test]
-fn late_acks_make_a_node_ailing_unless_another_peer_has_just_answered_at_once() {
-    let late = [1, 2, 3, 4, 5, 6].map(|host| (place(0, host), LATE));
-    let repeated = [late, late, late].concat();
-    assert!(after(&repeated).take_declaration(100).is_some());
-    let after_prompt = [&[(place(0, 9), PROMPT)], &repeated[..]].concat();
-    assert!(after(&after_prompt).take_declaration(100).is_none());
-    let a_second_later = [after_prompt, repeated].concat();
-    assert!(after(&a_second_later).take_declaration(100).is_some());
-}
-
-#[test]
-fn a_node_that_is_left_with_one_peer_recovers_by_its_probes() {
-    let late = [1, 2, 3, 4, 5, 6].map(|host| (place(0, host), LATE));
-    let mut cx = after(&[late, late, late].concat());
-    for _ in 0..20 {
-        cx.now = cx.now + cx.params.probe_interval;
-        cx.on_probe_round_trip(place(0, 1), PROMPT);
-        cx.on_round_trip(place(0, 1), PROMPT, Seen::Nothing);
-    }
-    assert_eq!(cx.take_declaration(100), None);
-}
-
-#[test]
-fn a_node_is_ailing_if_nearly_all_of_its_children_need_a_detour_and_not_if_half_do() {
-    let declares_with_direct_one_in = |period: u8| {
-        let mut cx = after(&[]);
-        (1..200).any(|host| {
-            if host % period == 0 {
-                cx.on_round_trip(place(0, host), PROMPT, Seen::Nothing);
-            } else {
-                cx.on_detoured_ack(PROMPT, true);
-            }
-            cx.take_declaration(100).is_some()
-        })
-    };
-    assert!(declares_with_direct_one_in(20));
-    assert!(!declares_with_direct_one_in(2));
-}
-
-#[test]
-fn late_acks_on_a_detour_make_a_node_ailing_unless_direct_ones_overtake_them() {
-    for is_overtaken in [false, true] {
-        let mut cx = after(&[]);
-        for host in 1..10 {
-            cx.now = cx.now + cx.params.probe_interval;
-            if is_overtaken {
-                cx.on_round_trip(place(0, host), PROMPT, Seen::Nothing);
-            }
-            cx.on_detoured_ack(LATE, false);
-        }
-        assert_eq!(cx.take_declaration(100).is_none(), is_overtaken);
-    }
-}
-
-#[test]
 fn peers_that_declare_themselves_ailing_stop_delaying_others_in_an_outage() {
     for declared in [PROMPT, LATE * 2] {
         let mut cx = after(&[
@@ -316,21 +276,6 @@ fn an_outage_extends_warnings_and_late_acks_only_to_their_own_site() {
     assert_eq!(lags(&cx), [0, 0, 0]);
     cx.on_outage();
     assert_eq!(lags(&cx), [0, 8, 7]);
-}
-
-#[test]
-fn a_node_whose_timer_stays_overdue_is_ailing_and_one_that_has_paused_once_is_not() {
-    let is_ailing_after = |input_times: [u64; 5]| {
-        let mut cx = Cx::alone(Config::lan());
-        let due = cx.now;
-        for millis in input_times {
-            cx.now = due + Duration::from_millis(millis);
-            cx.on_overdue_timer(due);
-        }
-        cx.take_declaration(100).is_some()
-    };
-    assert!(is_ailing_after([300, 600, 900, 1_200, 1_500]));
-    assert!(!is_ailing_after([5_000, 5_000, 5_001, 5_002, 5_003]));
 }
 
 #[test]

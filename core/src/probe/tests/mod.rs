@@ -1,13 +1,17 @@
-use alloc::format;
-use alloc::sync::Arc;
+//! Tests of the detector, without a network.
 
+mod census;
+mod helpers;
+mod prober;
+mod stages;
+
+use self::prober::Prober;
 use super::*;
 use crate::Config;
 use crate::Lifeguard;
-use crate::Name;
-use crate::Versions;
+use crate::membership::fixture;
 use crate::membership::table::Table;
-use crate::membership::table::record::{Record, State};
+use crate::membership::table::record::State;
 use crate::paths::Arrival;
 
 /// Returns a table with this node and one peer.
@@ -15,15 +19,8 @@ fn two() -> Members {
     table_of(2)
 }
 
-fn table_of(size: u8) -> Members {
-    let mut members = Members::new(Table::new(7));
-    for host in 1..=size {
-        let name = Name::new(&format!("node-{host}")).expect("a valid name");
-        let addr = SocketAddr::from(([10, 0, 0, host], 7946));
-        let profile = Arc::new(Profile::new(name, addr, Versions::CURRENT, &[]));
-        members.insert(Record::new(profile, 1, State::Alive));
-    }
-    members
+fn table_of(size: Slot) -> Members {
+    Members::new(fixture::table_of(size))
 }
 
 #[test]
@@ -251,13 +248,4 @@ fn only_lifeguard_asks_helpers_for_nacks() {
         detector.ask_helpers(&members, &mut cx);
         assert_eq!(detector.misses_nacks(), expects_nacks);
     }
-}
-
-#[test]
-fn a_census_ends_when_more_members_answer_late_than_in_time() {
-    let (mut cx, members) = (Cx::alone(Config::lan()), table_of(100));
-    let mut census = Census::begin(1, &members, &cx);
-    census.begin_step(&members, &mut cx);
-    census.end_step(&cx);
-    assert!((1..100).any(|slot| !census.on_late_ack(slot)));
 }

@@ -1,3 +1,7 @@
+//! Tests of one link, without a network.
+
+mod earnings;
+
 use core::net::SocketAddr;
 
 use super::*;
@@ -92,18 +96,6 @@ fn the_polls_of_a_dead_peer_leave_the_budget_for_a_first_retry() {
 }
 
 #[test]
-fn only_an_ack_without_a_queue_refunds_a_poll() {
-    let refunded_after = |millis| {
-        let mut cx = Cx::alone(Config::lan());
-        let mut link = link_after(&[1, 2], &mut cx);
-        let (sent, acked) = (cx.now, cx.now + Duration::from_millis(millis));
-        link.on_ack(2, Flight { sent, acked }, &mut cx);
-        cx.counters.recovery_bytes_refunded
-    };
-    assert_eq!([1, 100].map(refunded_after), [PACKET_COST as u64, 0]);
-}
-
-#[test]
 fn items_that_were_lost_together_twice_are_sent_in_small_packets() {
     let mut cx = Cx::alone(Config::lan());
     let mut link = link_after(&[], &mut cx);
@@ -162,28 +154,6 @@ fn with_a_low_budget_a_bypass_begins_with_a_poll_unless_its_peer_has_just_answer
 }
 
 #[test]
-fn without_a_budget_only_a_peer_of_this_site_that_has_lost_nothing_gets_a_free_poll() {
-    let priority = |packets: &[u32], is_within_site| {
-        let mut cx = Cx::alone(Config::lan());
-        cx.now = Instant::from_millis(60_000);
-        let mut link = link_after(packets, &mut cx);
-        ack(&mut link, 1, &mut cx);
-        cx.site = if is_within_site {
-            link.site()
-        } else {
-            Site::at(!link.peer.position)
-        };
-        cx.now = cx.now + Duration::from_secs(1);
-        empty_budget(&link, &mut cx);
-        push_bypass(&mut link, &mut cx);
-        link.priority(&cx)
-    };
-    assert_eq!(priority(&[1], true), None);
-    assert_eq!(priority(&[1], false), Some(Priority::Retry));
-    assert_eq!(priority(&[1, 2], true), Some(Priority::Retry));
-}
-
-#[test]
 fn the_poll_for_a_guess_comes_last_unless_accepted_work_waits_behind_it() {
     let mut cx = Cx::alone(Config::lan());
     let mut link = link_after(&[], &mut cx);
@@ -203,8 +173,9 @@ fn a_silent_link_is_starved_once_it_has_not_polled_for_two_probe_intervals() {
         let mut link = link_after(packets, &mut cx);
         cx.now = link.timeout_at(&cx).expect("a packet is in flight");
         link.expire(&mut Vec::new(), &mut cx);
+        cx.now = cx.now + cx.params.probe_interval;
         assert!(!link.is_starved(&cx));
-        cx.now = cx.now + 2 * cx.params.probe_interval;
+        cx.now = cx.now + cx.params.probe_interval;
         assert!(link.is_starved(&cx));
     }
 }
@@ -375,26 +346,6 @@ fn a_guess_that_waits_for_the_budget_holds_up_no_first_transmission() {
     link.push(Item::new([1; 10].into(), 10, cx.now), &mut cx);
     assert!(link.ready_at(ROOM, &cx) <= Some(cx.now));
     assert_eq!(link.transmit(1, ROOM, &mut cx).len(), 1);
-}
-
-#[test]
-fn large_payloads_that_are_lost_leave_the_budget_for_a_poll() {
-    for is_guess in [true, false] {
-        let mut cx = Cx::alone(Config::lan());
-        let mut link = Link::new(link_after(&[], &mut cx).peer, &cx);
-        cx.site = link.site();
-        for _ in 0..16 {
-            let mut item = Item::new([0; 500].into(), 500, cx.now);
-            (item.is_guess, item.is_sent_once) = (is_guess, !is_guess);
-            link.push(item, &mut cx);
-        }
-        // Its peer has just answered, so the packet needs no poll.
-        link.last_progress = cx.now;
-        assert!(!link.transmit(1, 9_000, &mut cx).is_empty());
-        cx.now = link.timeout_at(&cx).expect("a packet is in flight");
-        link.expire(&mut Vec::new(), &mut cx);
-        assert!(cx.can_afford(link.site(), Priority::Retry));
-    }
 }
 
 /// Returns an idle link with this many pieces of a message that is not retransmitted.
