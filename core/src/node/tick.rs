@@ -203,11 +203,6 @@ impl Node {
         self.close_probe_stream();
         let is_large = self.uses_batches();
         let Self { cx, members, .. } = self;
-        if self.detector.misses_nacks()
-            && let Some(target) = self.detector.target()
-        {
-            self.paths.on_silent(target, members, cx);
-        }
         if let Some(silent) = self.detector.end_probe(is_large, members, cx) {
             self.search_before_suspicion(silent);
             self.suspect(silent);

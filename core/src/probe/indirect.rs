@@ -137,13 +137,6 @@ impl Detector {
         }
     }
 
-    /// Returns `true` if a helper of the probe in flight has not answered.
-    pub(crate) fn misses_nacks(&self) -> bool {
-        self.probe
-            .as_ref()
-            .is_some_and(|probe| probe.nacks < probe.nacks_expected)
-    }
-
     /// Takes the probe's stream, which must be closed before the probe ends.
     #[inline]
     pub(crate) fn take_stream(&mut self) -> Option<StreamId> {

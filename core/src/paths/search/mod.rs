@@ -295,17 +295,12 @@ impl Paths {
         if search.tests_site(cx) {
             self.try_third_site(search, members, cx);
         }
-        // A brief cut makes a peer of every node time out at once. Their relayed challenges would fill the link when it
-        // returns, so the direct one is awaited first if the search crosses sites, or if losses or several suspects point to
-        // such a link. The same holds if it has waited so long for the budget that its fault may be over.
-        let is_stale = cx.now.since(search.due) > cx.params.probe_interval;
-        let has_sign_of_link = cx.has_lost_packets() || members.table().count(State::Suspect) > 1;
-        let may_be_brief = search.site != cx.site || has_sign_of_link || is_stale;
-        let awaits_direct = search.round == 0 && may_be_brief && !self.has_detours();
-        // Relays are most of the cost, so without a detour they get only what the budget can spare. The first round has waited
-        // for that.
-        let has_budget = search.round == 0 || cx.can_afford(search.site, Priority::Speculative);
-        let may_relay = self.has_detours() || has_budget && !awaits_direct;
+        // A brief cut makes a peer of every node time out at once, and their relayed challenges would fill the link when it
+        // returns. Until a detour shows that paths do fail, the direct challenge is therefore awaited first, and relays get only
+        // what the budget can spare.
+        let awaits_direct = search.round == 0 && !self.has_detours();
+        let can_spare_relays = !awaits_direct && cx.can_afford(search.site, Priority::Speculative);
+        let may_relay = self.has_detours() || can_spare_relays;
         // A stream that is only being dialled again should not lose to a relay.
         if may_relay && (!is_on_stream || search.round >= SHORT_ROUNDS) {
             self.try_relays(addr, search, members, cx);

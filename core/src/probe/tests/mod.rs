@@ -246,6 +246,7 @@ fn only_lifeguard_asks_helpers_for_nacks() {
         let mut detector = Detector::new(&cx.params, [1; 32]);
         detector.begin_probe(&members, &mut cx);
         detector.ask_helpers(&members, &mut cx);
-        assert_eq!(detector.misses_nacks(), expects_nacks);
+        let probe = detector.probe.expect("it has peers");
+        assert_eq!(probe.nacks_expected > 0, expects_nacks);
     }
 }

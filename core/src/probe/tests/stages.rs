@@ -213,7 +213,7 @@ fn the_nack_of_an_earlier_probe_is_counted_as_stale() {
     let (seq, _) = node.probe();
     node.ask_helpers();
     node.detector.on_nack(seq - 1, &mut node.cx);
-    assert!(node.detector.misses_nacks());
+    assert_eq!(node.detector.probe.map(|it| it.nacks), Some(0));
     assert_eq!(node.cx.counters.dropped_stale_acks, 1);
 }
 
