@@ -71,7 +71,13 @@ impl Node {
     /// Handles a warning. A member in another region has other links, so its warning counts only if it is of this node's.
     /// The link between the two is then the full one.
     #[cold]
-    fn on_lag_warning(&mut self, from: RawName<'_>, region: Option<u16>) {
+    fn on_lag_warning(&mut self, warning: &Payload<'_>) {
+        let &Payload::LagWarning {
+            from, seq, region, ..
+        } = warning
+        else {
+            return;
+        };
         let Some(sender) = self.members.named(from).filter(|_| self.cx.batches) else {
             return;
         };
@@ -82,8 +88,14 @@ impl Node {
             (false, true) => theirs,
             (false, false) => return,
         };
+        // A lossy member can pass a warning on many seconds late. If that counted as a new one, it would circle for ever.
+        let id = Some((sender.profile.id, seq));
+        if id == self.cx.delays.passed_warning {
+            return;
+        }
         if slow == own && self.cx.needs_warning_of(own) {
-            self.warn_neighbours();
+            self.cx.delays.passed_warning = id;
+            self.warn_neighbours(warning);
         }
         self.cx.on_warning(slow);
     }
@@ -92,16 +104,9 @@ impl Node {
     ///
     /// The tree does not know where the full link is, and loses whole ranges on both sides of it. Neighbours are usually on the same
     /// side. Each node does this once for each warning, so it needs no budget.
-    fn warn_neighbours(&mut self) {
-        let name = self.cx.name.clone();
-        let warning = Payload::LagWarning {
-            from: (&name).into(),
-            millis: self.cx.delay_of_warning().as_millis() as u32,
-            seq: self.cx.take_seq(),
-            region: Some(self.own_region()),
-        };
+    fn warn_neighbours(&mut self, warning: &Payload<'_>) {
         for peer in self.broadcast.neighbours(|_| true, &self.members, &self.cx) {
-            self.broadcast.send_once(&peer, &warning, &mut self.cx);
+            self.broadcast.send_once(&peer, warning, &mut self.cx);
         }
     }
 
@@ -189,7 +194,7 @@ impl Node {
                 self.direct
                     .on_linked_message(&message, kind, ack_to, members, links, cx);
             }
-            Some(Payload::LagWarning { from, region, .. }) => self.on_lag_warning(from, region),
+            Some(warning @ Payload::LagWarning { .. }) => self.on_lag_warning(&warning),
             Some(Payload::Ailing { from, millis, .. }) => {
                 if cx.batches
                     && let Some(peer) = members.named(from).map(|it| it.profile.id)

@@ -41,7 +41,7 @@ use self::records::Records;
 pub(crate) use self::warnings::Warning;
 use super::Cx;
 use super::budget::{POLLS_PER_ANSWER, Site};
-use super::peer::Peer;
+use super::peer::{Peer, PeerId};
 use super::timers::Timer;
 use crate::config::Lifeguard;
 use crate::member::{Profile, UNTAGGED, region_at};
@@ -136,6 +136,8 @@ pub(crate) struct Delays {
     lossy_until: Instant,
     relays: SharedDelay,
     pub(crate) pings: TimedPings,
+    /// The sender and the number of the last warning that this node has passed on.
+    pub(crate) passed_warning: Option<(PeerId, u32)>,
 }
 
 impl Cx {

@@ -26,8 +26,8 @@ impl Cx {
     /// Returns the warning to broadcast to a cluster of `members`, if one is due.
     #[inline]
     pub(crate) fn take_warning(&mut self, members: usize) -> Option<Warning> {
-        // The ack that has just arrived was prompt, so this node is not the cause itself.
-        if !self.is_in_outage() || self.delays.prompt_at != self.now {
+        // This node must not be the cause itself: the ack that has just arrived was prompt, and it is not ailing.
+        if !self.is_in_outage() || self.delays.prompt_at != self.now || self.is_ailing(self.addr) {
             return None;
         }
         let records = &self.delays.records;

@@ -27,6 +27,15 @@ fn a_warning_that_reaches_one_node_passes_along_the_ring_and_then_ends() {
     assert!(!cluster.nodes.iter().any(is_unwarned));
     cluster.run(10 * SECOND);
     assert!(cluster.nodes.iter().all(is_unwarned));
+
+    let node = &mut cluster.nodes[0];
+    node.cx.advance(cluster.now);
+    node.broadcast.send(&receiver, &warning, &mut node.cx);
+    cluster.run(SECOND);
+    assert!(
+        cluster.nodes.iter().all(is_unwarned),
+        "a late copy is no new warning"
+    );
 }
 
 #[test]

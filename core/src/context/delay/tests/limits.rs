@@ -164,6 +164,21 @@ fn a_node_warns_only_in_an_outage_after_a_prompt_ack_and_of_a_recent_lag() {
 }
 
 #[test]
+fn an_ailing_node_warns_of_no_lag() {
+    let warns = |is_ailing| {
+        let mut cx = after(&[1, 2, 1, 2, 1, 2, 1, 2].map(|host| (place(0, host), LATE)));
+        if is_ailing {
+            cx.on_declaration(place(9, 1).addr, PROMPT);
+            cx.addr = place(9, 1).addr;
+        }
+        cx.on_outage();
+        cx.on_round_trip(place(0, 3), PROMPT, Seen::Nothing);
+        cx.take_warning(100).is_some()
+    };
+    assert_eq!([false, true].map(warns), [true, false]);
+}
+
+#[test]
 fn the_backoff_of_relays_grows_with_the_cluster_up_to_two_probe_intervals() {
     let backoff_among = |members| {
         let mut cx = after(&[]);
