@@ -172,4 +172,4 @@ fn a_recorded_run_repeats_action_by_action() {
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 
-const EXPECTED: u64 = 0xf77b_a7cf_7253_3864;
+const EXPECTED: u64 = 0x8cba_a15b_eaeb_5c9d;

@@ -84,7 +84,7 @@ impl Item {
             0 => [seq; 2],
             _ => [self.packets[1], seq],
         };
-        self.attempts = self.attempts.saturating_add(1);
+        self.attempts += 1;
     }
 
     /// Returns true if one of the last two copies of this item was in the packet with the number `seq`.

@@ -25,6 +25,12 @@ impl Broadcast {
         link.is_some_and(|link| link.idle_since().is_none())
     }
 
+    /// Returns true if the link to a peer is still trying earlier items, and would drop a part of this many further bytes.
+    pub(crate) fn is_full(&self, peer: PeerId, bytes: usize, cx: &Cx) -> bool {
+        let link = self.links.get(peer);
+        link.is_some_and(|link| link.idle_since().is_none() && !link.has_room_for(bytes, cx))
+    }
+
     /// Returns true if a packet to a peer has timed out since its last ack.
     pub(crate) fn is_silent(&self, peer: PeerId) -> bool {
         self.links.get(peer).is_some_and(|link| link.is_silent())

@@ -157,7 +157,9 @@ impl Direct {
         let own = cx.name.clone();
         cx.timers.set_earlier(Timer::Direct, outgoing.deadline);
         let message = message::Direct::new(id, &profile.name, &own, payload);
-        let suits_link = fits_link && (size <= LINK_MESSAGE || paths.is_relayed(profile.addr));
+        let suits_link = fits_link
+            && (size <= LINK_MESSAGE || paths.is_relayed(profile.addr))
+            && !links.is_full(profile.id, size, cx);
         if !suits_link {
             outgoing.plan_fallback_to_link(cx);
             self.needs_stream = true;
@@ -187,6 +189,11 @@ impl Direct {
                 .named((&outgoing.to).into())
                 .filter(|record| record.profile.batches)
             {
+                // The link gets only one copy, so that waits until a search has found a path.
+                if links.is_full(record.profile.id, outgoing.payload.len(), cx) {
+                    outgoing.plan_fallback_to_link(cx);
+                    continue;
+                }
                 let message = message::Direct::new(id, &outgoing.to, &own, &outgoing.payload);
                 let peer = Peer::member(&record.profile, cx);
                 let kind = outgoing.kind_at(cx.now);

@@ -139,7 +139,7 @@ fn a_bridge_between_scattered_halves_of_a_large_cluster_does_not_collapse() {
 
 /// Three of the ten relays pass only small datagrams, and two members that stop keep the budgets low.
 #[test]
-fn a_large_message_mostly_gets_past_relays_that_drop_it() {
+fn a_large_message_gets_past_relays_that_drop_it() {
     let trial = Trial::parse(
         "lasts = '60s'
         cluster = { nodes = 12, joined = true }
@@ -153,6 +153,8 @@ fn a_large_message_mostly_gets_past_relays_that_drop_it() {
         ]",
     )
     .unwrap();
-    let late = (0..300).filter(|&seed| !trial.run(seed).held()).count();
-    assert!(late <= 15, "a message was late in {late} of 300 seeds");
+    for seed in 0..40 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+    }
 }

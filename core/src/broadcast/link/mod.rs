@@ -139,14 +139,19 @@ impl Link {
         }
     }
 
-    /// Queues an item, or counts a drop if the queue is full.
-    pub(super) fn push(&mut self, item: Item, cx: &mut Cx) {
+    /// Returns `true` if the queue would take this many further bytes.
+    pub(super) fn has_room_for(&self, bytes: usize, cx: &Cx) -> bool {
         // A silent peer is probably dead. With the full limit, each such link could hold megabytes
         // until its items expire.
         let limit = self
             .backlog(cx)
             .map_or(MAX_STALLED_BYTES, |_| MAX_QUEUED_BYTES);
-        if self.queued_bytes + item.size > limit {
+        self.queued_bytes + bytes <= limit
+    }
+
+    /// Queues an item, or counts a drop if the queue is full.
+    pub(super) fn push(&mut self, item: Item, cx: &mut Cx) {
+        if !self.has_room_for(item.size, cx) {
             cx.counters.link_drops += 1;
             return;
         }
@@ -357,6 +362,7 @@ impl Link {
 
     /// Queues the packets in flight again, because they took a path that does not work.
     pub(super) fn resend(&mut self) {
+        let was_narrow = self.loses_large_packets();
         self.reset_timeouts();
         let lost = self.in_flight.drain(..).flat_map(|packet| packet.items);
         for item in lost.rev() {
@@ -366,6 +372,10 @@ impl Link {
         for item in &mut self.queue {
             // The members behind the peer were probably out of reach too, and it is closer to them.
             item.is_reclaimed = false;
+            // Attempts limit the traffic to a peer that is gone, but this one has answered.
+            if was_narrow {
+                item.attempts = item.attempts.min(1);
+            }
         }
     }
 

@@ -10,6 +10,9 @@ use crate::context::delay::{Place, TIMEOUT_MARGIN, retry_margin};
 use crate::limits::LIFETIME_PROBES;
 use crate::time::Instant;
 
+/// Transmissions after which an item is dropped. On a path that passes only polls, it would hold up all behind it.
+const MAX_ATTEMPTS: u8 = 8;
+
 /// The timeouts for which a silent peer keeps its ranges, at most.
 const BYPASS_TIMEOUTS: u32 = 4;
 
@@ -92,9 +95,11 @@ impl Link {
             if item.is_sent_once {
                 // Only its start was paid for. The rest makes the next one wait, if the path keeps losing them.
                 cx.write_off(self.site(), item.size);
-            } else {
+            } else if item.attempts < MAX_ATTEMPTS {
                 self.queued_bytes += item.size;
                 self.queue.push_front(item);
+            } else {
+                cx.counters.link_drops += 1;
             }
         }
         // The peer answers, but its path may drop all large packets. Ordinary loss looks the same at first, so a bypass that
@@ -144,8 +149,9 @@ impl Link {
             return;
         }
         let mut lifetime = usual + cx.lag(Place::of_link(&self.peer));
-        // The search for a path to a failing peer may have to wait for the budget.
-        if self.is_failing() {
+        // The search for a path to a failing peer may have to wait for the budget. Nothing repairs a direct message, so that
+        // keeps this time once the path is found.
+        if self.is_failing() || self.queue.front().is_some_and(|it| it.message.is_some()) {
             lifetime += usual;
         }
         // No other mechanism recovers a repair, and one lost fragment would waste all others.

@@ -261,8 +261,8 @@ fn a_link_that_has_timed_out_sends_at_once_on_an_adopted_detour() {
     let mut cluster = Cluster::joined(3, Config::lan());
     stop_probes(&mut cluster);
     cluster.sever(0..1, 1..2);
-    // Node 1 finds the relay at 800 ms, between two timeouts of node 0, which has not begun a search by then.
-    for (from, to, then) in [(1, 0, 500), (0, 1, 350)] {
+    // Node 1 finds the relay at 1.8 s, between two timeouts of node 0, which has not begun a search by then.
+    for (from, to, then) in [(1, 0, 1_500), (0, 1, 350)] {
         let node = &mut cluster.nodes[from];
         node.send(&name(to), b"hello", cluster.now).unwrap();
         cluster.run(Duration::from_millis(then));

@@ -122,9 +122,10 @@ impl Paths {
     /// Looks for a path to a peer that has missed the repeats of a ping. Those stand for the first round, which tests only
     /// the direct path.
     pub(crate) fn on_missed_repeats(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
-        // A link between sites is more likely full than cut.
+        // A link between sites, or one that loses packets, is more likely full than cut.
         let is_near = |it: &&Record| Site::at(it.profile.position) == cx.site;
         if let Some(record) = members.get(peer).filter(is_near)
+            && !cx.has_lost_packets()
             && self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx)
             && let Some(search) = self.searches.get_mut(&record.profile.addr)
         {

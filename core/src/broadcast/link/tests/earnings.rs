@@ -140,19 +140,6 @@ fn a_bypass_can_be_spared_if_the_items_to_forward_leave_half_of_the_budget() {
 }
 
 #[test]
-fn an_item_is_retransmitted_for_its_whole_lifetime_however_often_it_is_lost() {
-    let mut cx = Cx::alone(Config::lan());
-    let mut link = link_after(&[1], &mut cx);
-    for seq in 1..12 {
-        // Each new path drops the payload too, and resets the backoff.
-        lose_payload(&mut link, 2 * seq, &mut cx);
-        link.resend();
-        assert_eq!(link.transmit(2 * seq + 1, ROOM, &mut cx).len(), 1);
-    }
-    assert_eq!(cx.counters.link_drops, 0);
-}
-
-#[test]
 fn only_an_ack_without_a_queue_refunds_a_poll() {
     let refunded_after = |millis| {
         let mut cx = Cx::alone(Config::lan());

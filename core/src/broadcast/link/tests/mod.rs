@@ -388,3 +388,31 @@ fn a_lost_request_is_counted_in_full_and_leaves_budget_for_polls() {
     assert_eq!(cx.counters.recovery_bytes, 10 * ROOM as u64);
     assert!(cx.affordable_at(link.site(), Priority::Retry) <= cx.now + Duration::from_secs(2));
 }
+
+#[test]
+fn a_repair_that_its_path_keeps_dropping_is_given_up_although_the_polls_are_answered() {
+    let mut cx = Cx::alone(Config::lan());
+    let mut link = link_after(&[], &mut cx);
+    link.queue[0].delta = Some(Topic::Events);
+    let is_given_up = |copy: &u32| {
+        link.transmit(2 * copy, ROOM, &mut cx);
+        lose_payload(&mut link, 2 * copy + 1, &mut cx);
+        link.items().count() == 0
+    };
+    assert_eq!((1..50).find(is_given_up), Some(8));
+}
+
+#[test]
+fn a_direct_message_waits_twice_as_long_as_an_event() {
+    let lifetime = |message| {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = link_after(&[], &mut cx);
+        link.queue[0].message = message;
+        (1..20).find(|_| {
+            cx.now = cx.now + Duration::from_secs(1);
+            link.expire(&mut Vec::new(), &mut cx);
+            link.items().count() == 0
+        })
+    };
+    assert_eq!([None, Some(1)].map(lifetime), [Some(5), Some(10)]);
+}
