@@ -1,7 +1,8 @@
 //! The census of a node that may be in a minority.
 
 use super::*;
-use crate::Side;
+use crate::intent::Intent;
+use crate::{LamportTime, Side};
 
 /// One member in ten is on the side of the node.
 fn is_near(member: Slot) -> bool {
@@ -81,6 +82,18 @@ fn without_a_census_a_node_compares_the_members_that_are_alive_with_those_that_a
         let sides = [4, 5, 9].map(|missing| side((state, missing)));
         assert_eq!(sides, [Side::Majority, Side::Minority, Side::CutOff]);
     }
+}
+
+#[test]
+fn a_member_that_has_died_after_its_leave_intent_is_not_missing() {
+    let mut table = fixture::table_of(10);
+    for slot in 4..10 {
+        table.set_state(slot, State::Dead, 1, Instant::ZERO);
+    }
+    for slot in 7..10 {
+        table.set_intent(slot, Intent::leave(LamportTime::new(1)), Instant::ZERO);
+    }
+    assert_eq!(Prober::with(Config::lan(), table).side(), Side::Majority);
 }
 
 #[test]

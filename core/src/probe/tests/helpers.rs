@@ -3,7 +3,8 @@
 use alloc::sync::Arc;
 
 use super::*;
-use crate::wire::message::IndirectPing;
+use crate::wire::Wire;
+use crate::wire::message::{Accusation, IndirectPing};
 
 impl Prober {
     /// Returns the helpers for a probe of a member, as one of many random keys chooses them.
@@ -122,6 +123,28 @@ fn a_helper_counts_the_requests_that_are_malformed_or_too_many() {
         (counters.dropped_malformed, counters.refused_helper_probes),
         (1, 1)
     );
+}
+
+#[test]
+fn an_accuser_gets_an_announcement_only_if_that_overrides_its_accusation() {
+    let replies = |incarnation| {
+        let mut node = Prober::among(2);
+        let accusation = Accusation {
+            incarnation,
+            name: "me".into(),
+            from: "node-1".into(),
+        };
+        let (from, Prober { members, cx, .. }) = (fixture::addr_of(1), &mut node);
+        Detector::new(&cx.params, [1; 32]).reply_to_accuser(
+            &accusation,
+            from,
+            Wire::Native,
+            members,
+            cx,
+        );
+        cx.counters.corrections
+    };
+    assert_eq!([0, 1].map(replies), [1, 0]);
 }
 
 /// Returns a node that has seen other addresses claim the names of some members.
