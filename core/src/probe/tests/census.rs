@@ -1,6 +1,7 @@
 //! The census of a node that may be in a minority.
 
 use super::*;
+use crate::context::Phase;
 use crate::intent::Intent;
 use crate::{LamportTime, Side};
 
@@ -94,6 +95,16 @@ fn a_member_that_has_died_after_its_leave_intent_is_not_missing() {
         table.set_intent(slot, Intent::leave(LamportTime::new(1)), Instant::ZERO);
     }
     assert_eq!(Prober::with(Config::lan(), table).side(), Side::Majority);
+}
+
+#[test]
+fn a_node_that_is_leaving_reports_no_minority() {
+    let mut table = fixture::table_of(2);
+    table.set_state(1, State::Dead, 1, Instant::ZERO);
+    let mut node = Prober::with(Config::lan(), table);
+    assert_eq!(node.side(), Side::CutOff);
+    node.cx.phase = Phase::Leaving;
+    assert_eq!(node.side(), Side::Majority);
 }
 
 #[test]
