@@ -46,18 +46,14 @@ fn exactly_the_lossy_members_are_named() -> Result<(), Failure> {
         assert_eq!(named, Vec::from_iter(0..lossy), "of {nodes}");
     }
     // Among many, each misses about six probes in a window, so one window often leaves one of them out.
-    let mut named_at_first = 0;
-    for seed in 0..10 {
+    for seed in 0..3 {
         let mut world = lossy_world(seed, 100, 0..10);
         let mut named = BTreeSet::from_iter(named_lossy(&mut world, WINDOW)?);
-        named_at_first += named.len();
-        if seed < 3 {
-            named.extend(named_lossy(&mut world, WINDOW)?);
-            named.extend(named_lossy(&mut world, WINDOW)?);
-            assert_eq!(named, BTreeSet::from_iter(0..10), "seed {seed}");
-        }
+        assert!(named.len() >= 8, "seed {seed} names only {named:?}");
+        named.extend(named_lossy(&mut world, WINDOW)?);
+        named.extend(named_lossy(&mut world, WINDOW)?);
+        assert_eq!(named, BTreeSet::from_iter(0..10), "seed {seed}");
     }
-    assert!(named_at_first >= 80, "only {named_at_first} of 100");
     Ok(())
 }
 
