@@ -1,7 +1,7 @@
 //! The choice of the root: the member that collects updates and broadcasts them.
 //!
-//! It is the live member with the lowest name hash that acknowledges reports promptly. Nodes with
-//! equal views choose the same one, and so does each side of a partition. Several roots at once cost
+//! It is the member with the lowest name hash that is no suspect, and acknowledges reports promptly. Nodes
+//! with equal views choose the same one, and so does each side of a partition. Several roots at once cost
 //! traffic, and nothing else.
 //!
 //! A member that has only just become live comes last, because its view is not that of this node's peers.
@@ -15,7 +15,7 @@ use crate::broadcast::Broadcast;
 use crate::context::Cx;
 use crate::member::Slot;
 use crate::membership::Members;
-use crate::membership::table::record::Record;
+use crate::membership::table::record::{Record, State};
 use crate::time::Instant;
 
 /// The members that are tried in turn. A side with a tenth of the cluster has one of them in 97 %
@@ -68,10 +68,10 @@ impl Roots {
         established
             .chain(recent)
             .filter_map(|it| Some((it.slot, it.record(members)?)))
+            .filter(|(_, it)| it.state() == State::Alive && !it.is_leaving() && it.profile.batches)
             .filter(|(_, it)| {
-                it.profile.batches && !it.is_leaving() && !cx.is_ailing(it.profile.addr)
+                !cx.is_ailing(it.profile.addr) && !tree.is_unresponsive(it.profile.id, cx)
             })
-            .filter(|(_, it)| !tree.is_unresponsive(it.profile.id, cx))
             .nth(rank)
     }
 

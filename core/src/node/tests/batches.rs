@@ -126,6 +126,20 @@ fn each_node_receives_an_update_once_and_does_not_gossip_it() {
 }
 
 #[test]
+fn a_root_that_is_a_suspect_gets_no_report() {
+    let mut cluster = cluster();
+    let roots = roots(&cluster);
+    let (accused, node) = (name(roots[0]), &mut cluster.nodes[roots[50]]);
+    let accusation = Accusation {
+        incarnation: 1,
+        name: (&accused).into(),
+        from: "stranger".into(),
+    };
+    node.on_suspect(&accusation, Source::Local);
+    assert_eq!(node.dissemination(), batches_through(roots[1]));
+}
+
+#[test]
 fn a_report_goes_to_the_next_root_if_the_first_ones_are_down() {
     let mut cluster = cluster();
     let roots = roots(&cluster);
