@@ -77,6 +77,7 @@ impl Members {
             return Change::None;
         }
         self.transition(slot, Transition::Suspect { incarnation }, cx);
+        self.await_verdict(cx);
         self.notify_suspect(slot, by, cx);
         Change::Suspected { slot, by }
     }
@@ -189,18 +190,6 @@ impl Members {
             self.report_suspect(slot, by, cx);
         }
         self.hasten_suspicion(slot, cx);
-    }
-
-    /// Times the suspicions of at least this `age` that came in batches, because no verdict is expected to end them.
-    pub(crate) fn time_batched_suspicions(&mut self, age: Duration, cx: &mut Cx) {
-        if self.table.count(State::Suspect) == self.suspicions.len() {
-            return;
-        }
-        for slot in 0..self.table.slots() {
-            if self.table.age(slot, cx.now) >= age && self.suspicions.get(slot).is_none() {
-                self.hasten_suspicion(slot, cx);
-            }
-        }
     }
 
     /// Shortens a running suspicion to the minimum timeout.

@@ -135,10 +135,8 @@ impl Node {
 
     /// Marks suspects as dead if they have not refuted in time.
     fn expire_suspicions(&mut self) {
-        if !self.uses_batches() {
-            self.members
-                .time_batched_suspicions(Duration::ZERO, &mut self.cx);
-        }
+        let is_large = self.uses_batches();
+        self.members.stop_awaiting_verdicts(is_large, &mut self.cx);
         while let Some(expiry) = self.members.expire_suspicion(&mut self.cx) {
             match expiry {
                 Expiry::Verdict(verdict) => {
@@ -282,9 +280,6 @@ impl Node {
         self.cx.reap_delays();
         self.cx.reap_budgets();
         self.members.reap_flapping(&self.cx);
-        // Repair replaces a missed verdict only until the peers have reaped its member.
-        let age = self.members.longest_suspicion(&self.cx) + self.cx.params.reap_interval;
-        self.members.time_batched_suspicions(age, &mut self.cx);
         let table = self.members.table();
         let is_gossiped = table.legacy() > 0 || !self.sends_by_tree();
         self.events

@@ -16,6 +16,8 @@ pub(crate) struct Suspicions {
     by_member: BTreeMap<Slot, Suspicion>,
     /// The end of each suspicion's current stage.
     by_wake: BTreeSet<(Instant, Slot)>,
+    /// When to look for suspects that have no timer, and whose verdicts are overdue.
+    pub(super) verdict_due: Option<Instant>,
 }
 
 impl Suspicions {
@@ -62,7 +64,8 @@ impl Suspicions {
     }
 
     pub(crate) fn first_deadline(&self) -> Option<Instant> {
-        self.by_wake.first().map(|(at, _)| *at)
+        let wake = self.by_wake.first().map(|(at, _)| *at);
+        wake.into_iter().chain(self.verdict_due).min()
     }
 
     /// Returns a copy of the first suspicion whose stage has ended.
@@ -72,7 +75,8 @@ impl Suspicions {
     }
 
     pub(crate) fn postpone(&mut self, by: Duration, config: &Config, now: Instant) {
-        for (member, mut suspicion) in core::mem::take(self).by_member {
+        self.by_wake.clear();
+        for (member, mut suspicion) in core::mem::take(&mut self.by_member) {
             suspicion.postpone(by, config, now);
             self.insert(member, suspicion);
         }

@@ -90,8 +90,27 @@ impl Members {
     }
 
     /// Returns the timeout of a suspicion that no peer confirms.
-    pub(crate) fn longest_suspicion(&self, cx: &Cx) -> Duration {
-        suspicion_timeouts(&cx.params, Scale::of(self.table.live())).1
+    pub(super) fn longest_suspicion(&self, cx: &Cx) -> Duration {
+        match self.wanted_confirmations(cx) {
+            0 => self.shortest_suspicion(cx),
+            _ => suspicion_timeouts(&cx.params, Scale::of(self.table.live())).1,
+        }
+    }
+
+    /// Returns how many confirmations bring a new suspicion down to the shortest timeout.
+    pub(super) fn wanted_confirmations(&self, cx: &Cx) -> u32 {
+        let others = self.table.live().saturating_sub(2);
+        // Confirmations do not shorten a fixed timeout. Two show that the suspicion has spread, and peers with other
+        // settings wait for them.
+        let limit = match cx.params.suspicion_max_mult {
+            0 => others.min(2) as u32,
+            _ => u32::MAX,
+        };
+        let wanted = cx.params.suspicion_mult.saturating_sub(2).min(limit);
+        // In a small cluster, confirmations cannot be expected. Waiting for them would give every
+        // failure the longest timeout.
+        let enough = cx.params.lifeguard.suspicion && others >= wanted as usize;
+        if enough { wanted } else { 0 }
     }
 
     /// Returns how long a prober keeps pinging a member before it announces a suspicion. With the probe itself, that

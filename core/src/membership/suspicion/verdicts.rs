@@ -12,14 +12,17 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Suspicion;
 use super::accuser::Accuser;
 use super::tolerance::Lead;
+use super::{FEW_SUSPECTS, Suspicion};
 use crate::context::Cx;
 use crate::event::Cause;
 use crate::member::Slot;
 use crate::membership::table::record::State;
 use crate::membership::{Change, Members};
+
+/// Probe intervals by which a verdict may be later than this node's longest timeout.
+const LATE_VERDICT_PROBES: u32 = 4;
 
 /// A peer's statement that the time of a suspect is up.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -37,6 +40,45 @@ pub(crate) struct Sampled {
 }
 
 impl Members {
+    /// Makes sure that a suspicion from a batch ends, even if this node misses its verdict.
+    pub(in crate::membership) fn await_verdict(&mut self, cx: &mut Cx) {
+        if self.suspicions.verdict_due.is_none() {
+            self.suspicions.verdict_due = Some(cx.now + self.wait_for_verdict(cx));
+            self.watch_suspicions(cx);
+        }
+    }
+
+    fn wait_for_verdict(&self, cx: &Cx) -> Duration {
+        self.longest_suspicion(cx) + cx.params.probe_interval * LATE_VERDICT_PROBES
+    }
+
+    /// Times the suspicions whose verdicts are overdue. A cluster that is no longer large sends none.
+    pub(crate) fn stop_awaiting_verdicts(&mut self, is_large: bool, cx: &mut Cx) {
+        let due = &mut self.suspicions.verdict_due;
+        if due.take_if(|at| *at <= cx.now || !is_large).is_none()
+            || self.table.count(State::Suspect) == self.suspicions.len()
+        {
+            return;
+        }
+        let wait = self.wait_for_verdict(cx) * is_large.into();
+        let time_left = |members: &Self, slot| members.table.time_to_age(slot, wait, cx.now);
+        let suspects = self
+            .table
+            .iter()
+            .filter(|(_, it)| it.state() == State::Suspect);
+        let untimed = suspects.filter(|(slot, _)| self.suspicions.get(*slot).is_none());
+        let mut untimed = Vec::from_iter(untimed.map(|(slot, _)| (time_left(self, slot), slot)));
+        // Each gets a ping, and after a mass failure every node may have missed thousands of verdicts.
+        let overdue = untimed.extract_if(.., |(left, _)| left.is_zero());
+        for (_, slot) in overdue.take(FEW_SUSPECTS) {
+            self.hasten_suspicion(slot, cx);
+        }
+        self.suspicions.verdict_due = match untimed.iter().map(|(left, _)| *left).min() {
+            Some(Duration::ZERO) => Some(cx.now + cx.params.probe_interval),
+            left => left.map(|left| cx.now + left),
+        };
+    }
+
     /// Returns `true` if a verdict is about this node's current suspicion of its member.
     pub(crate) fn is_current(&self, verdict: Verdict) -> bool {
         let record = self.table.get(verdict.slot);

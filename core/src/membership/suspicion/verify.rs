@@ -37,20 +37,8 @@ impl Members {
         overdue: Duration,
         cx: &mut Cx,
     ) {
-        let members = self.table.live();
-        let others = members.saturating_sub(2);
-        // Confirmations do not shorten a fixed timeout. Two show that the suspicion has spread, and peers with other
-        // settings wait for them.
-        let limit = match cx.params.suspicion_max_mult {
-            0 => others.min(2) as u32,
-            _ => u32::MAX,
-        };
-        let wanted = cx.params.suspicion_mult.saturating_sub(2).min(limit);
-        // In a small cluster, confirmations cannot be expected. Waiting for them would give every
-        // failure the longest timeout.
-        let enough = cx.params.lifeguard.suspicion && others >= wanted as usize;
-        let wanted = if enough { wanted } else { 0 };
-        let mut suspicion = Suspicion::new(by, wanted, Scale::of(members), &cx.params, cx.now);
+        let (wanted, scale) = (self.wanted_confirmations(cx), Scale::of(self.table.live()));
+        let mut suspicion = Suspicion::new(by, wanted, scale, &cx.params, cx.now);
         suspicion.backdate(overdue, self.table.age(slot, cx.now), &cx.params, cx.now);
         if !self.is_among_few(slot, cx) {
             // No failure among many is isolated, so an early round could not end this one.

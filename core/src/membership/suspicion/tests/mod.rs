@@ -130,6 +130,7 @@ impl Observer {
 
     fn expire(&mut self) {
         let now = self.cx.now.since(START).as_millis() as u64;
+        self.members.stop_awaiting_verdicts(true, &mut self.cx);
         while let Some(expiry) = self.members.expire_suspicion(&mut self.cx) {
             match expiry {
                 Expiry::Verdict(verdict) if verdict.slot == SUSPECT => {

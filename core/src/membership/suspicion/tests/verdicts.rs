@@ -138,3 +138,32 @@ fn no_sample_speaks_for_others_within_two_rounds_of_an_ack_from_any_suspect() {
         assert_eq!(node.failures_with_sample(), failures);
     }
 }
+
+#[test]
+fn a_suspect_without_a_verdict_is_verified_four_probe_intervals_after_the_longest_timeout() {
+    // Without confirmations to wait for, the minimum timeout is the longest.
+    for (suspicion_mult, longest) in [(4, 48_000), (2, 4_000)] {
+        let config = Config {
+            suspicion_mult,
+            ..Config::lan()
+        };
+        let mut node = Observer::with(config, 100);
+        node.receive_batch(8..9);
+        node.run_until(3_000);
+        node.receive_batch(SUSPECT..SUSPECT + 1);
+        node.run_until(3_000 + longest + 3_900);
+        assert!(node.pings.is_empty());
+        node.run_until(3_000 + longest + 4_700);
+        assert!(node.failed_at.is_some());
+    }
+}
+
+#[test]
+fn many_suspects_without_verdicts_are_verified_a_few_at_a_time() {
+    let mut node = Observer::suspecting(MANY);
+    let live_at = [51_900, 52_900, 53_900].map(|millis| {
+        node.run_until(millis);
+        node.members.table().live()
+    });
+    assert_eq!(live_at, [100, 100 - 32, 100 - 40]);
+}
