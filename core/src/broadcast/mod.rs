@@ -183,7 +183,8 @@ impl Broadcast {
         let ring = self.ring.view(members.table());
         let after = members.own(cx).profile.position;
         let sector = Sector { after, span };
-        if tree::hands_back(sector, &self.links, cx) {
+        // A parent can have missed that this node is ailing, because the declaration took the same poor paths.
+        if cx.is_still_ailing() || tree::hands_back(sector, &self.links, cx) {
             return 0;
         }
         let known = ring.members(sector).len();

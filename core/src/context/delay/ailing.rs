@@ -179,6 +179,12 @@ impl Cx {
         self.declared_delay(member).is_some()
     }
 
+    /// Returns `true` if this node has declared that it is ailing, and has not recovered since.
+    #[inline]
+    pub(crate) fn is_still_ailing(&self) -> bool {
+        self.delays.ailing.trouble >= AILING_PERCENT * SAMPLES && self.is_ailing(self.addr)
+    }
+
     /// Returns the timeout to ask a cluster of `members` for, if this node is ailing and has to declare that.
     #[inline]
     pub(crate) fn take_declaration(&mut self, members: usize) -> Option<Duration> {

@@ -74,6 +74,24 @@ fn a_child_that_declares_itself_ailing_loses_the_ranges_in_flight() {
 }
 
 #[test]
+fn an_ailing_child_hands_its_range_back_until_it_has_recovered() {
+    let mut cluster = Cluster::joined(SIZE, Config::lan());
+    let bypasses_after = [("0", Seen::Timeout), ("1", Seen::Nothing)].map(|(event, seen)| {
+        let cx = &mut cluster.nodes[1].cx;
+        for peer in 2..SIZE {
+            cx.on_round_trip(Place::untagged(addr(peer)), Duration::ZERO, seen);
+        }
+        // The declaration reaches no peer.
+        cx.take_declaration(SIZE);
+        cluster.send(0, event);
+        cluster.run(AT_ONCE);
+        cluster.nodes[0].counters().relays_bypassed
+    });
+    assert_eq!(bypasses_after, [1, 1]);
+    assert!((1..SIZE).all(|at| cluster.has_numbered(at, 2)));
+}
+
+#[test]
 fn a_suspect_between_two_late_members_does_not_leave_them_the_range() {
     let mut cluster = Cluster::joined(SIZE, Config::lan());
     for late in [1, 3] {
