@@ -41,6 +41,7 @@ UNTIMED = {
     "healing-over-a-slow-link",
     "a-flood",
     "after-a-brief-fault",
+    "with-half-of-a-link-to-spare",
     "overload",
     "each-ailment",
     "the-worst-cases",

@@ -198,7 +198,11 @@ impl Node {
 
     pub(super) fn expire_streams(&mut self) {
         while let Some(late) = self.transport.streams.late(&self.cx) {
-            self.time_out_stream(late);
+            // A member that misses a probe is no fault of a stream, and must not be counted as one.
+            match self.detector.stream() == Some(late) {
+                true => self.close_probe_stream(),
+                false => self.time_out_stream(late),
+            }
         }
     }
 

@@ -179,21 +179,21 @@ impl Node {
         {
             self.paths.on_silent(target, members, cx);
         }
-        match self.detector.on_timeout(is_large, members, cx) {
+        let step = self.detector.on_timeout(is_large, members, cx);
+        match step {
             Step::Wait => return,
             Step::Dial => {}
-            Step::AskHelpers => {
-                self.detector.ask_helpers(members, cx);
-                // Only a search finds a rare relay, and it has to do so before the suspicions overload that.
-                if let Some(target) = self.detector.target_of_all_repeats() {
-                    self.paths.on_missed_repeats(target, members, cx);
-                }
-            }
+            Step::AskHelpers => self.detector.ask_helpers(members, cx),
         }
         if let Some(target) = target {
             self.transport.envelope.on_timeout(target.profile.addr, cx);
         }
-        self.detector.dial(members, &mut self.transport.streams, cx);
+        let streams = &mut self.transport.streams;
+        self.detector.dial(members, streams, cx);
+        // A refusal takes one round trip. After a brief cut, the kernel would repeat the handshakes of all nodes at once.
+        if let Some(stream) = self.detector.stream().filter(|_| step == Step::Dial) {
+            streams.set_deadline(stream, cx.now + cx.params.probe_timeout, cx);
+        }
     }
 
     /// Suspects the probed member if no ack has arrived.
@@ -214,7 +214,7 @@ impl Node {
     }
 
     /// Closes the stream of the probe in flight.
-    fn close_probe_stream(&mut self) {
+    pub(super) fn close_probe_stream(&mut self) {
         if let Some(stream) = self.detector.take_stream() {
             self.transport.streams.abandon(stream, &mut self.cx);
         }

@@ -95,6 +95,11 @@ impl Detector {
         }
     }
 
+    /// Returns the stream of the probe in flight.
+    pub(crate) fn stream(&self) -> Option<StreamId> {
+        self.probe.as_ref()?.stream
+    }
+
     /// Asks helpers to dial a member that has refused a connection, to rule out a firewall between
     /// the two nodes.
     pub(crate) fn request_indirect_dials(&mut self, seq: u32, members: &Members, cx: &mut Cx) {

@@ -62,6 +62,7 @@ use crate::member::{Profile, Slot};
 use crate::membership::Members;
 use crate::membership::accusations::Silent;
 use crate::membership::order::Order;
+use crate::membership::scaling::SMALL_CLUSTER;
 use crate::rng::{Purpose, Rng};
 use crate::time::Instant;
 
@@ -147,7 +148,7 @@ impl Detector {
         members.test_members(cx);
         let next = self.next_to_probe(members, cx);
         let next = next.and_then(|slot| Some((slot, members.get(slot)?)));
-        let interval = self.scaled(cx.params.probe_interval, cx);
+        let interval = self.scaled(cx.params.probe_interval, cx) * slowdown(members, cx);
         let timeout = self.scaled(cx.params.probe_timeout, cx);
         cx.timers.set(Timer::Probe, cx.now + interval);
         let Some((slot, record)) = next else {
@@ -274,12 +275,12 @@ impl Detector {
         if probe.repeats > 0 && record.incarnation != probe.incarnation {
             return None;
         }
-        let is_in_doubt = overdue::may_be_network(&probe, site, is_large, cx);
+        let is_in_doubt = overdue::may_be_network(&probe, site, cx);
         let is_overdue = probe.may_be_answered_soon(record) && is_in_doubt;
         // No helper has answered either, so this node may be cut off. Towards another site the census waits as long as the
         // suspicion does, because its pings and their acks would fill the link after a brief fault.
         if probe.nacks == 0 && (site == cx.site || !is_overdue) {
-            self.begin_census(probe.slot, members, cx);
+            self.begin_census(members, cx);
         }
         if is_overdue {
             self.await_late_ack(&probe, members, cx);
@@ -315,5 +316,18 @@ impl Detector {
 
     pub(crate) fn target(&self) -> Option<Slot> {
         self.probe.as_ref().map(|probe| probe.slot)
+    }
+}
+
+/// Returns how many times rarer probes are because of a queue.
+///
+/// Without tags they can be half of what a thin link carries. A small cluster finds out which members are behind that link,
+/// and probes only those less often. Plain SWIM keeps its pace.
+#[inline]
+fn slowdown(members: &Members, cx: &Cx) -> u32 {
+    let is_large = || members.table().live() > SMALL_CLUSTER;
+    match cx.is_congested(cx.site) && cx.params.lifeguard.probe && is_large() {
+        true => 2,
+        false => 1,
     }
 }

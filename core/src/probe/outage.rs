@@ -13,10 +13,10 @@ use crate::membership::table::record::{Record, State};
 use crate::reachability::Side;
 
 impl Detector {
-    /// Begins a census, because the `silent` member and its helpers suggest that this node is cut off.
-    pub(super) fn begin_census(&mut self, silent: Slot, members: &Members, cx: &mut Cx) {
+    /// Begins a census, because a silent member and its helpers suggest that this node is cut off.
+    pub(super) fn begin_census(&mut self, members: &Members, cx: &mut Cx) {
         // A census would count the members behind a full link as silent, and add to their load.
-        if !members.lag(silent, cx).is_zero() {
+        if cx.is_congested(cx.site) {
             return;
         }
         // A census ends in suspicions of all silent members, which is safe only if suspicions are verified.

@@ -38,13 +38,10 @@ pub(super) struct Overdue {
 }
 
 /// Returns `true` if the network may have failed the probe of a member in `site`.
-pub(super) fn may_be_network(probe: &Probe, site: Site, is_large_cluster: bool, cx: &Cx) -> bool {
+pub(super) fn may_be_network(probe: &Probe, site: Site, cx: &Cx) -> bool {
     let silent_helpers = probe.nacks_expected - probe.nacks;
-    // Within a site, one helper may be sick for a reason of its own, and the repeats of a large cluster have waited long enough.
-    let lacks_witnesses = match site == cx.site {
-        true => silent_helpers > 1 && !is_large_cluster,
-        false => silent_helpers > 0,
-    };
+    // Within a site, one helper may be sick for a reason of its own.
+    let lacks_witnesses = silent_helpers > i32::from(site == cx.site);
     // A suspicion and its refutation have to reach every node. Where a full link has lost the pings, they would keep it
     // full and cause the next one. Plain SWIM keeps its pace.
     let is_link_full = cx.params.lifeguard.probe && cx.is_congested(site);
@@ -100,7 +97,7 @@ impl Detector {
             }
             if overdue.pings >= PINGS {
                 if Site::at(record.profile.position) != cx.site {
-                    self.begin_census(overdue.slot, members, cx);
+                    self.begin_census(members, cx);
                 }
                 return Some(Silent {
                     slot: overdue.slot,
@@ -110,8 +107,7 @@ impl Detector {
             }
             cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));
             overdue.pings += 1;
-            let lag = members.lag(overdue.slot, cx) * SLOWDOWN_IF_IN_DOUBT / 2;
-            overdue.next = cx.now + overdue.spacing + lag / PINGS;
+            overdue.next = cx.now + overdue.spacing;
             self.overdue.push(overdue);
         }
         self.watch_overdue(cx);

@@ -16,7 +16,7 @@ use super::{Detector, Probe};
 use crate::context::Cx;
 use crate::context::budget::{PACKET_COST, PACKETS_TO_DIAL, Priority, Site};
 use crate::context::timers::Timer;
-use crate::member::{Profile, Slot};
+use crate::member::Profile;
 use crate::membership::Members;
 use crate::membership::table::record::{Record, State};
 use crate::time::Instant;
@@ -42,7 +42,7 @@ pub(super) struct Repeat {
 pub(crate) enum Step {
     /// It has repeated its ping, and times out again.
     Wait,
-    /// The same, but it also tries a stream, so that a crashed process is noticed sooner.
+    /// The same, but it also tries a stream for one probe timeout, so that a crashed process is noticed sooner.
     Dial,
     /// It asks helpers and tries a stream, and then ends.
     AskHelpers,
@@ -127,18 +127,13 @@ impl Detector {
         let next_probe = probe.end.max(timeout + time_for_helpers(cx));
         cx.timers.set(Timer::Probe, next_probe);
 
-        // The members of another site dial each other, without loading the link to it.
-        let may_dial = !may_be_link && site == cx.site && probe.stream.is_none();
+        // A probe dials once during its repeats, with the first one that no lost packet explains. The members of another site
+        // dial each other, without loading the link to it.
+        let may_dial = site == cx.site && is_first != cx.has_lost_packets();
         match may_dial && probe.try_to_pay(COST_OF_STREAM, site, cx) {
             true => Step::Dial,
             false => Step::Wait,
         }
-    }
-
-    /// Returns the probed member, if it has been sent all the repeats of a large cluster.
-    pub(crate) fn target_of_all_repeats(&self) -> Option<Slot> {
-        let probe = self.probe.as_ref().filter(|it| it.repeats == REPEATS);
-        probe.map(|probe| probe.slot)
     }
 }
 

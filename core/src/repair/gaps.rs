@@ -139,12 +139,6 @@ impl RepairHandler<'_> {
         let turn = self.rng.next_u64().checked_rem(senders.len() as u64)?;
         self.repair_peer(live_sender(senders[turn as usize], self.members))
     }
-
-    fn random_neighbour(&mut self) -> Option<Peer> {
-        let mut neighbours = self.neighbours();
-        let index = self.rng.next_u64().checked_rem(neighbours.len() as u64)?;
-        Some(neighbours.swap_remove(index as usize))
-    }
 }
 
 /// Returns `true` if a sender has just failed together with others. It is then probably behind a partition, and still

@@ -11,6 +11,12 @@ impl RepairHandler<'_> {
         sites::neighbours(self.broadcast, self.members, self.cx)
     }
 
+    pub(super) fn random_neighbour(&mut self) -> Option<Peer> {
+        let mut neighbours = self.neighbours();
+        let index = self.rng.next_u64().checked_rem(neighbours.len() as u64)?;
+        Some(neighbours.swap_remove(index as usize))
+    }
+
     pub(super) fn random_repair_peer(&mut self) -> Option<Peer> {
         let key = self.rng.next_u64();
         let able = |_, it: &Record| it.state() == State::Alive && it.profile.tree;

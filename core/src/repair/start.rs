@@ -80,7 +80,11 @@ impl RepairHandler<'_> {
                 topic != Topic::Members && (doubts_site || has_turn && is_held_up)
             }
         };
-        if may_ask {
+        if may_ask && self.cx.is_congested(self.cx.site) {
+            // Without tags, any member may be behind the queue. A neighbour probably is not, and passes on what it gets.
+            let peer = self.random_neighbour();
+            self.ask(topic, peer);
+        } else if may_ask {
             self.ask(topic, peer);
         } else if !has_turn && topic != Topic::Members {
             let peer = self.random_near_peer();

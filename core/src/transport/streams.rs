@@ -246,7 +246,8 @@ impl Streams {
         }
     }
 
-    fn set_deadline(&mut self, id: StreamId, deadline: Instant, cx: &mut Cx) {
+    /// Lets a stream time out at another time.
+    pub(crate) fn set_deadline(&mut self, id: StreamId, deadline: Instant, cx: &mut Cx) {
         if let Some(stream) = self.open.get_mut(&id.0) {
             self.by_deadline.remove(&(stream.deadline, id.0));
             self.by_deadline.insert((deadline, id.0));

@@ -279,3 +279,22 @@ fn the_first_events_across_a_partial_partition_between_tagged_sites_take_five_se
         }
     }
 }
+
+/// Probes are half of this load, and the link carries about twice as much.
+#[test]
+fn a_nearly_idle_link_between_untagged_sites_recovers_with_half_to_spare() {
+    let text = "lasts = '48s'
+        cluster = { nodes = 100, joined = true, region_tags = false }
+        network.regions = { nodes = [50, 50], distances = [['1ms', '10ms'], ['10ms', '1ms']] }
+        work = [{ from = '10s', until = '47s', every = '333ms', event.payload = 100 }]
+        fault = [
+            { for = '48s', link = { side = '0..50', queue = 8000, bytes_per_second = 18000 } },
+            { at = '25s', for = '1s', partition.side = '0..50' },
+        ]
+        expect = { back_to_normal_within = '10s', taken_for_failed = 0 }";
+    let trial = Trial::parse(text).unwrap();
+    for seed in 0..4 {
+        let report = trial.run(seed);
+        assert!(report.held(), "{report}");
+    }
+}

@@ -64,10 +64,12 @@ impl Link {
     ///
     /// Sick members can keep the budget empty, and a small side of a partition has to poll nearly all members to find its own.
     /// So a poll is free on a link within the site that has been neither late nor lossy, and so is the small guess that follows
-    /// its ack. Their acks would bring a refund anyway, and a timeout or a late ack ends this.
+    /// its ack. Their acks would bring a refund anyway, and a timeout or a late ack ends this. So does a
+    /// queue towards other members, because without tags this peer may be behind it too.
     fn is_trusted_with(&self, next: &Item, cx: &Cx) -> bool {
         self.site() == cx.site
             && !cx.can_spare(self.site(), next.size)
+            && !cx.is_congested(self.site())
             && !self.has_timed_out_lately(cx)
             && !cx.is_behind_queue(Place::of_link(&self.peer))
             && (next.size <= SMALL_PACKET || self.must_poll(cx))
@@ -136,9 +138,9 @@ impl Link {
     /// Drops the copies that have waited for a poll and are only for this member, if they would cross a link that may be full.
     ///
     /// After a cut, there is a copy for each member that a bypass has tried. A payload should cross that link about once, and
-    /// those members can repair from their neighbours. Without tags, losses and a low budget are the only sign of the link.
+    /// those members can repair from their neighbours. Without tags, the signs of that link are a queue, or losses and a low budget.
     pub(super) fn drop_spare_copies(&mut self, cx: &Cx) {
-        let is_far = self.site() != cx.site;
+        let may_cross = self.site() != cx.site || cx.is_congested(self.site());
         let has_checksums = !cx.params.push_pull_interval.is_zero();
         let leaves_to_repair = has_checksums
             && self.has_timed_out_lately(cx)
@@ -146,7 +148,7 @@ impl Link {
         let is_spare = |item: &Item| {
             let is_extra = item.is_bypass || item.is_reclaimed;
             // Repair does not cover queries.
-            is_far && item.is_guess && !item.is_query()
+            may_cross && item.is_guess && !item.is_query()
                 || leaves_to_repair && is_extra && item.can_be_repaired()
         };
         self.queue

@@ -41,8 +41,8 @@ pub(crate) const POLLS_PER_ANSWER: usize = 2;
 /// The same for a first transmission on a lossy link, whose losses also need a bypass now and then.
 pub(crate) const POLLS_PER_DELIVERY: usize = 4;
 
-/// Probe intervals between two free pings of late peers.
-const FREE_TEST_PROBES: u32 = 2;
+/// Probe intervals between two pings of late peers.
+const TEST_PROBES: u32 = 2;
 
 /// The least by which a guess towards another site is dearer. Each direction of the link between two sites carries the
 /// guesses of one, and the answers to those of the other.
@@ -102,9 +102,7 @@ struct Budget {
     /// drained.
     withheld: Duration,
     silence: Silence,
-    /// When a peer was last found to be late.
-    late_at: Instant,
-    /// When the next ping of a late peer is free.
+    /// When the next late peer may be pinged.
     next_test: Instant,
     /// How many times each byte counts; `None` until the sizes of the sites have been compared.
     weight: Option<usize>,
@@ -140,7 +138,6 @@ impl Budgets {
                 bucket: TokenBucket::default(),
                 withheld: Duration::ZERO,
                 silence: Silence::None,
-                late_at: Instant::ZERO,
                 next_test: Instant::ZERO,
                 weight: None,
             });
@@ -265,12 +262,8 @@ impl Cx {
     #[cold]
     pub(super) fn on_queue_ahead(&mut self, site: Site) {
         // One late peer may only have paused, so it leaves enough for the first retries to the
-        // others. A second one shows a shared queue, and stops those too for a second. Within a site, it has to follow closely,
-        // because a few distant members are each found to be late now and then.
-        let earlier = core::mem::replace(&mut self.budgets.get_or_insert(site).late_at, self.now);
-        let is_close = self.now.since(earlier) < self.params.probe_timeout;
-        let is_shared = self.is_congested(site) && (site != self.site || is_close);
-        let whole = self.time_to_gain(match is_shared {
+        // others. A second one shows a shared queue, and stops those too for a second.
+        let whole = self.time_to_gain(match self.is_congested(site) {
             true => CAPACITY + FLOOR as usize,
             false => CAPACITY - Priority::Evidence.reserve(),
         });
@@ -279,17 +272,17 @@ impl Cx {
 
     /// Returns `true` if a peer that has just become late may be pinged again.
     ///
-    /// Its answer can show that there is no queue, so now and then one is free. Behind a full link every peer is late, and
-    /// a free ping for each would keep that link full.
+    /// Its answer can show that there is no queue, so this does not depend on the budget. Behind a full link every peer is
+    /// late, though, and a ping for each would keep that link full.
     #[cold]
     pub(super) fn try_to_test_queue(&mut self, site: Site) -> bool {
-        let next = self.now + self.params.probe_interval * FREE_TEST_PROBES;
+        let next = self.now + self.params.probe_interval * TEST_PROBES;
         let budget = self.budgets.get_or_insert(site);
-        if budget.next_test <= self.now {
+        let is_due = budget.next_test <= self.now;
+        if is_due {
             budget.next_test = next;
-            return true;
         }
-        self.try_spend(site, Priority::Retry, PACKET_COST)
+        is_due
     }
 
     /// Gives back what late acks have taken from a budget, because a late peer answers promptly

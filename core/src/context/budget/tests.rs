@@ -116,7 +116,7 @@ fn two_silent_members_of_another_site_withhold_its_budget_until_one_answers() {
 }
 
 #[test]
-fn late_peers_of_the_own_site_stop_first_retries_only_if_they_come_together() {
+fn a_second_late_peer_stops_first_retries_unless_the_budget_has_recovered() {
     let can_retry_after = |millis| {
         let mut cx = Cx::alone(Config::lan());
         cx.on_queue_ahead(cx.site);
@@ -124,7 +124,7 @@ fn late_peers_of_the_own_site_stop_first_retries_only_if_they_come_together() {
         cx.on_queue_ahead(cx.site);
         cx.can_afford(cx.site, Priority::Retry)
     };
-    assert_eq!([499, 500].map(can_retry_after), [false, true]);
+    assert_eq!([4_000, 5_000].map(can_retry_after), [false, true]);
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn a_budget_can_spare_what_leaves_half_of_it() {
 }
 
 #[test]
-fn one_ping_of_a_late_peer_is_free_in_every_two_probe_intervals() {
+fn one_late_peer_is_pinged_in_every_two_probe_intervals_whatever_the_budget() {
     let mut cx = context();
     cx.spend(SITE, 10 * CAPACITY);
     let is_sent_after = [0, 1_999, 1].map(|millis| {

@@ -189,12 +189,16 @@ impl Cx {
             records.on_late_peer(from.addr, delay, self.now, interval);
         }
         self.on_late_member(from, round_trip, is_sick);
-        // A pause and a queue cause the same late ack. Another ping tells them apart: without it, a
-        // brief pause would leave the budget empty and the peer's timeouts long.
+        // A pause and a queue cause the same late ack. Another ping tells them apart, so that a pause does not leave the
+        // peer's timeouts long. After a short delay that ping waits for the budget, or it would double the probes on a thin link.
         let is_news = has_emptied || !was_lagging && !self.peer_lag(from.addr).is_zero();
-        let is_tested = is_news && self.try_to_test_queue(Site(from.region));
+        let is_tested =
+            is_news && round_trip >= interval && self.try_to_test_queue(Site(from.region));
         if is_news && !is_tested {
             self.delays.records.on_untested(from.addr);
+            if is_late {
+                self.delays.records.to_test = Some(from.addr);
+            }
         }
         is_tested
     }

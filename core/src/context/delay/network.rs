@@ -4,6 +4,7 @@
 //! members would then be marked as failed. Three things suggest such a link: many suspects at once,
 //! several suspects beside many peers that lag, and the return of many failed members.
 
+use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::{MAX_LAG_PROBES, Place};
@@ -46,6 +47,17 @@ impl Cx {
             site if site == self.site => !own.max(shared).is_zero(),
             site => self.is_congested(site),
         }
+    }
+
+    /// Returns a peer that lags and has had no second ping, once the budget has recovered from its late ack.
+    #[inline]
+    pub(crate) fn take_peer_to_test(&mut self) -> Option<SocketAddr> {
+        let peer = self.delays.records.to_test?;
+        if self.is_congested(self.site) {
+            return None;
+        }
+        self.delays.records.to_test = None;
+        (!self.peer_lag(peer).is_zero()).then_some(peer)
     }
 
     /// Records that many members are in trouble at once.

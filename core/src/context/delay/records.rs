@@ -38,8 +38,10 @@ struct Site {
 pub(super) struct Records {
     /// The peers whose last ack was late, unless their site explained that.
     peers: BTreeMap<AddressKey, Allowance>,
-    /// Those of them for whose second ping there was no budget. They may only have paused.
+    /// Those of them that have had no second ping. They may only have paused.
     untested: BTreeSet<AddressKey>,
+    /// The last of those that lags. It gets that ping later.
+    pub(super) to_test: Option<SocketAddr>,
     sites: Vec<Site>,
     pub(super) spared: Spared,
 }

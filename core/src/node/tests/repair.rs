@@ -131,6 +131,34 @@ fn a_slow_peer_that_has_emptied_the_budget_stops_no_repair_between_prompt_ones()
 }
 
 #[test]
+fn a_node_whose_budget_a_queue_has_emptied_asks_only_a_neighbour() {
+    let (size, far) = (22, 11);
+    for has_queue in [false, true] {
+        let mut cluster = Cluster::joined(size, Config::lan());
+        cluster.run(3 * SECOND);
+        let node = &mut cluster.nodes[0];
+        if has_queue {
+            node.cx.on_queue(Place::untagged(addr(99)), SECOND);
+        }
+        let mut theirs = node.repair_handler().checksums();
+        theirs.topics[Topic::Events as usize] ^= 2;
+        let peer = node.members.table().find((&name(far)).into());
+        let mut repair = node.repair_handler();
+        repair.on_probe_ack(theirs, peer.expect("a member"), SECOND / 100);
+        let is_asked = |peer: &usize| {
+            let member = node.members.named((&name(*peer)).into());
+            let id = member.expect("a member").profile.id;
+            node.broadcast.is_sending(id)
+        };
+        let asked = Vec::from_iter((1..size).filter(is_asked));
+        assert!(
+            matches!(asked[..], [peer] if (peer == far) != has_queue),
+            "{asked:?}"
+        );
+    }
+}
+
+#[test]
 fn a_node_asks_for_an_overdue_repair_only_once_and_not_through_a_queue() {
     for (round_trip, requests) in [(SECOND / 100, 1), (SECOND, 0)] {
         let mut cluster = Cluster::joined(2, Config::lan());

@@ -19,7 +19,7 @@ use crate::context::timers::Timer;
 use crate::member::Slot;
 use crate::membership::Members;
 use crate::membership::order::Order;
-use crate::membership::table::record::{Record, State};
+use crate::membership::table::record::State;
 use crate::time::Instant;
 use crate::wire::message::PathBody;
 
@@ -116,21 +116,6 @@ impl Paths {
     pub(crate) fn on_silent(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
         if !self.blames_loss(cx) {
             self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx);
-        }
-    }
-
-    /// Looks for a path to a peer that has missed the repeats of a ping. Those stand for the first round, which tests only
-    /// the direct path.
-    pub(crate) fn on_missed_repeats(&mut self, peer: Slot, members: &Members, cx: &mut Cx) {
-        // A link between sites, or one that loses packets, is more likely full than cut.
-        let is_near = |it: &&Record| Site::at(it.profile.position) == cx.site;
-        if let Some(record) = members.get(peer).filter(is_near)
-            && !cx.has_lost_packets()
-            && self.begin_search(peer, ROUNDS, Duration::ZERO, members, cx)
-            && let Some(search) = self.searches.get_mut(&record.profile.addr)
-        {
-            search.round = 1;
-            cx.counters.path_searches += 1;
         }
     }
 
@@ -297,13 +282,10 @@ impl Paths {
             self.try_third_site(search, members, cx);
         }
         // A brief cut makes a peer of every node time out at once, and their relayed challenges would fill the link when it
-        // returns. Until a detour shows that paths do fail, the direct challenge is therefore awaited first, and relays get only
-        // what the budget can spare.
+        // returns. Until a detour shows that paths do fail, the direct challenge is therefore awaited first.
         let awaits_direct = search.round == 0 && !self.has_detours();
-        let can_spare_relays = !awaits_direct && cx.can_afford(search.site, Priority::Speculative);
-        let may_relay = self.has_detours() || can_spare_relays;
         // A stream that is only being dialled again should not lose to a relay.
-        if may_relay && (!is_on_stream || search.round >= SHORT_ROUNDS) {
+        if !awaits_direct && (!is_on_stream || search.round >= SHORT_ROUNDS) {
             self.try_relays(addr, search, members, cx);
         }
 

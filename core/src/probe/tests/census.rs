@@ -20,7 +20,7 @@ impl Prober {
     /// Returns `true` if a new census begins.
     fn begin_census(&mut self) -> bool {
         self.cx.timers.stop(Timer::Census);
-        self.detector.begin_census(1, &self.members, &mut self.cx);
+        self.detector.begin_census(&self.members, &mut self.cx);
         self.cx.timers.is_set(Timer::Census)
     }
 

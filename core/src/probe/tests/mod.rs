@@ -135,6 +135,18 @@ fn a_small_cluster_waits_only_if_silent_helpers_point_to_the_network() {
 }
 
 #[test]
+fn a_large_cluster_waits_too_if_two_helpers_are_silent() {
+    let is_suspected = |nacks| {
+        let mut node = Prober::among(100);
+        let (seq, _) = node.probe();
+        node.ask_helpers();
+        (0..nacks).for_each(|_| node.detector.on_nack(seq, &mut node.cx));
+        node.end_probe(true).is_some()
+    };
+    assert_eq!([1, 2].map(is_suspected), [false, true]);
+}
+
+#[test]
 fn a_census_waits_if_the_link_to_another_site_may_have_failed() {
     let wait_from = |own_site: Option<Site>| {
         let mut cx = Cx::alone(Config::lan());
@@ -189,7 +201,7 @@ fn a_small_cluster_repeats_a_ping_only_if_a_link_may_have_lost_it_or_the_budget_
 #[test]
 fn a_large_cluster_asks_helpers_last_and_dials_early_only_within_the_site() {
     use Step::{AskHelpers, Dial, Wait};
-    assert_eq!(steps(true, |_| ())[0], Dial);
+    assert_eq!(steps(true, |_| ()), [Dial, Wait, AskHelpers]);
     assert_eq!(steps(true, lose_packet), [Wait, Dial, AskHelpers]);
     for prepare in [move_to_other_site, empty_budget] {
         assert_eq!(steps(true, prepare), [Wait, Wait, AskHelpers]);

@@ -31,6 +31,29 @@ fn poor_health_stretches_a_probe_and_each_change_is_reported() {
 }
 
 #[test]
+fn a_large_cluster_probes_half_as_often_while_a_queue_has_emptied_the_budget() {
+    let next_probe = |size| {
+        let mut node = Prober::among(size);
+        node.ack_late(1, 600);
+        node.probe();
+        node.timer(Timer::Probe)
+    };
+    assert_eq!([32, 33].map(next_probe), [Some(1_000), Some(2_000)]);
+}
+
+#[test]
+fn a_peer_that_was_briefly_late_is_pinged_again_when_the_budget_has_recovered() {
+    let mut node = Prober::among(2);
+    node.ack_late(1, 600);
+    let pings_at = [4_000, 5_000, 6_000].map(|millis| {
+        node.go_to(millis);
+        node.members.test_members(&mut node.cx);
+        node.pings().len()
+    });
+    assert_eq!(pings_at, [0, 1, 0]);
+}
+
+#[test]
 fn each_stage_of_a_probe_waits_for_a_member_that_lags() {
     let mut node = Prober::among(2);
     node.probe();
@@ -100,17 +123,6 @@ fn the_ack_of_a_repeat_has_the_round_trip_of_that_repeat() {
         );
         assert!(node.time_ack(seq, member));
     }
-}
-
-#[test]
-fn only_a_probe_that_has_sent_both_repeats_stands_for_a_round_of_a_search() {
-    let mut node = Prober::among(100);
-    let (_, member) = node.probe();
-    let targets = [(); 2].map(|()| {
-        node.time_out(true);
-        node.detector.target_of_all_repeats()
-    });
-    assert_eq!(targets, [None, Some(member)]);
 }
 
 #[test]
@@ -272,20 +284,6 @@ fn with_overdue_member() -> (Prober, u32, Slot) {
     node.ask_helpers();
     assert_eq!(node.end_probe(false), None);
     (node, seq, member)
-}
-
-#[test]
-fn an_overdue_member_that_lags_gets_half_as_long_again_as_that_lag() {
-    let (mut node, _, member) = with_overdue_member();
-    node.ack_late(member, 1_000);
-    while node
-        .detector
-        .expire_overdue(&node.members, &mut node.cx)
-        .is_none()
-    {
-        node.cx.now = node.cx.timers.at(Timer::Overdue);
-    }
-    assert_eq!(node.now(), 3_999 + 3_000);
 }
 
 #[test]

@@ -174,6 +174,17 @@ fn without_a_budget_only_a_peer_of_this_site_that_has_lost_nothing_gets_a_free_p
 }
 
 #[test]
+fn no_poll_is_free_while_another_peer_has_shown_a_queue() {
+    let mut cx = Cx::alone(Config::lan());
+    cx.now = Instant::from_millis(60_000);
+    let mut link = link_after(&[1], &mut cx);
+    ack(&mut link, 1, &mut cx);
+    show_queue(&link, &mut cx);
+    push_bypass(&mut link, &mut cx);
+    assert_eq!(link.priority(&cx), Some(Priority::Retry));
+}
+
+#[test]
 fn large_payloads_that_are_lost_leave_the_budget_for_a_poll() {
     for is_guess in [true, false] {
         let mut cx = Cx::alone(Config::lan());

@@ -52,6 +52,14 @@ fn ack(link: &mut Link, seq: u32, cx: &mut Cx) {
     link.on_ack(seq, Flight { sent, acked }, cx);
 }
 
+/// Lets another member of the link's site answer late, and puts this node into that site.
+fn show_queue(link: &Link, cx: &mut Cx) {
+    let mut other = link.peer.clone();
+    other.dest.addr = SocketAddr::from(([10, 0, 0, 99], 7946));
+    cx.site = link.site();
+    cx.on_queue(Place::of_link(&other), Duration::from_secs(1));
+}
+
 fn empty_budget(link: &Link, cx: &mut Cx) {
     while cx.try_spend(link.site(), Priority::Retry, PACKET_COST) {}
 }
@@ -209,6 +217,23 @@ fn a_lossy_link_with_a_low_budget_leaves_a_spare_copy_to_repair() {
     };
     assert_eq!(copies_left(true, false), 0);
     assert_eq!([copies_left(true, true), copies_left(false, false)], [1, 1]);
+}
+
+#[test]
+fn a_copy_for_this_site_is_left_to_repair_after_a_poll_if_another_peer_has_shown_a_queue() {
+    let copies_left = |has_queue| {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = link_after(&[], &mut cx);
+        cx.site = link.site();
+        link.queue[0].is_guess = true;
+        link.transmit(1, ROOM, &mut cx);
+        if has_queue {
+            show_queue(&link, &mut cx);
+        }
+        lose_payload(&mut link, 2, &mut cx);
+        link.items().count()
+    };
+    assert_eq!([false, true].map(copies_left), [1, 0]);
 }
 
 #[test]

@@ -32,18 +32,25 @@ fn an_answer_shows_a_queue_if_a_link_would_not_have_waited_for_it() {
 }
 
 #[test]
-fn a_peer_is_pinged_again_when_it_begins_to_lag_and_not_while_it_does() {
-    let (mut cx, peer) = (after(&[]), place(0, 1));
-    let is_pinged = [300, 300, 900, 900].map(|it| cx.on_round_trip(peer, millis(it), Seen::Queue));
-    assert_eq!(is_pinged, [true, false, true, false]);
+fn a_peer_is_pinged_again_only_if_its_lag_begins_with_a_whole_probe_interval() {
+    let is_pinged = |round_trips: [u64; 2]| {
+        let (mut cx, peer) = (after(&[]), place(0, 1));
+        round_trips.map(|it| {
+            cx.now = cx.now + millis(2_000);
+            cx.on_round_trip(peer, millis(it), Seen::Queue)
+        })
+    };
+    assert_eq!(is_pinged([300, 999]), [false, false]);
+    assert_eq!(is_pinged([300, 1_000]), [false, true]);
+    assert_eq!(is_pinged([1_000, 1_000]), [true, false]);
 }
 
 #[test]
 fn a_peer_that_has_had_its_second_ping_is_not_cleared_by_the_answer_of_another() {
-    let (slow, paused) = (place(0, 1), place(1, 1));
-    let mut cx = after(&[(slow, LATE), (slow, LATE), (paused, LATE)]);
+    let (slow, paused, late) = (place(0, 1), place(1, 1), millis(1_000));
+    let mut cx = after(&[(slow, late), (slow, late), (paused, late)]);
     cx.on_round_trip(paused, PROMPT, Seen::Nothing);
-    assert_eq!(cx.lag(slow), LATE * 2);
+    assert_eq!(cx.lag(slow), late * 2);
 }
 
 #[test]

@@ -297,12 +297,11 @@ fn the_timeouts_of_ailing_peers_behind_relays_slow_no_other_link() {
 fn late_peers_that_get_no_second_ping_are_cleared_by_the_answer_of_another() {
     let mut cx = after(&[]);
     cx.now = cx.now + Duration::from_secs(60);
-    while cx.try_spend(Site(0), Priority::Retry, 100) {}
     let mut pings = 0;
     for host in 1..10 {
         // The prompt member keeps the site from explaining their delay.
         cx.on_round_trip(place(0, 99), PROMPT, Seen::Nothing);
-        pings += usize::from(cx.on_round_trip(place(0, host), LATE, Seen::Nothing));
+        pings += usize::from(cx.on_round_trip(place(0, host), LATE * 2, Seen::Nothing));
     }
     assert_eq!(pings, 1);
     assert!(cx.has_sign_of_full_link());
