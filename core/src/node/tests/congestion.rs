@@ -5,6 +5,7 @@ use super::*;
 use crate::QueryParams;
 use crate::context::delay::{Place, Seen};
 use crate::context::peer::Peer;
+use crate::context::timers::Timer;
 use crate::member::UNTAGGED;
 use crate::wire::message::Payload;
 
@@ -117,4 +118,18 @@ fn a_silent_member_is_reminded_once_although_another_has_to_wait_for_a_queue() {
     node.query("load", b"", &params, now).unwrap();
     cluster.run(3 * SECOND);
     assert_eq!(cluster.nodes[0].counters().reminders, 1);
+}
+
+#[test]
+fn the_early_dial_of_a_probe_ends_before_a_kernel_would_repeat_its_handshake() {
+    let mut cluster = cluster();
+    stop_probes(&mut cluster);
+    cluster.sever(0..1, 1..cluster.nodes.len());
+    cluster.nodes[0].cx.timers.set(Timer::Probe, cluster.now);
+    let is_dialling = [900, 200, 1_000].map(|millis| {
+        cluster.run(Duration::from_millis(millis));
+        cluster.nodes[0].detector.stream().is_some()
+    });
+    assert_eq!(is_dialling, [true, false, false]);
+    assert_eq!(cluster.nodes[0].counters().timed_out_streams, 0);
 }
