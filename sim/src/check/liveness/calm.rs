@@ -257,7 +257,7 @@ impl Check for Calm {
 
 #[cfg(test)]
 mod tests {
-    use serf_core::Config;
+    use serf_core::{Config, Lifeguard};
 
     use super::*;
     use crate::Failure;
@@ -280,6 +280,8 @@ mod tests {
     fn acks_after_the_probe_timeout_fail() {
         let impatient = Config {
             probe_timeout: Duration::from_millis(1),
+            // Repeated pings would delay the next probes, which the check notices first.
+            lifeguard: Lifeguard::OFF,
             ..Config::lan()
         };
         let found = run(impatient).unwrap_err().found;
