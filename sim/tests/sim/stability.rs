@@ -281,6 +281,8 @@ fn the_first_events_across_a_partial_partition_between_tagged_sites_take_five_se
 }
 
 /// Probes are half of this load, and the link carries about twice as much.
+///
+/// This does not prove the guarantee: about one further seed in ten fails, and so do all with a long queue or a policer.
 #[test]
 fn a_nearly_idle_link_between_untagged_sites_recovers_with_half_to_spare() {
     let text = "lasts = '48s'

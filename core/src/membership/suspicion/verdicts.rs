@@ -60,14 +60,17 @@ impl Members {
         {
             return;
         }
-        let wait = self.wait_for_verdict(cx) * is_large.into();
-        let time_left = |members: &Self, slot| members.table.time_to_age(slot, wait, cx.now);
+        let wait = match is_large {
+            true => self.wait_for_verdict(cx),
+            false => Duration::ZERO,
+        };
+        let time_left = |slot| self.table.time_to_age(slot, wait, cx.now);
         let suspects = self
             .table
             .iter()
             .filter(|(_, it)| it.state() == State::Suspect);
         let untimed = suspects.filter(|(slot, _)| self.suspicions.get(*slot).is_none());
-        let mut untimed = Vec::from_iter(untimed.map(|(slot, _)| (time_left(self, slot), slot)));
+        let mut untimed = Vec::from_iter(untimed.map(|(slot, _)| (time_left(slot), slot)));
         // Each gets a ping, and after a mass failure every node may have missed thousands of verdicts.
         let overdue = untimed.extract_if(.., |(left, _)| left.is_zero());
         for (_, slot) in overdue.take(FEW_SUSPECTS) {
