@@ -159,19 +159,24 @@ impl<'a> Reading<'a> {
                     _ => members.on_suspect(&accusation(incarnation, accuser), cx),
                 }
             }
-            (Update::Dead(incarnation, _), _) => {
+            (Update::Dead(incarnation, profile), _) => {
                 let lead = codec::take_lead(&mut self.leads);
                 let verdict = peer.map(|slot| Verdict {
                     slot,
                     incarnation,
                     lead,
                 });
-                match verdict.filter(|it| members.is_current(*it)) {
+                // A verdict on another profile can be about a former address, and no sample may stand for this one.
+                let is_same = |it: &Record| fingerprint(&it.profile, incarnation) == profile;
+                let applies = |it: &Verdict| {
+                    members.is_current(*it) && members.get(it.slot).is_some_and(is_same)
+                };
+                match verdict.filter(applies) {
                     Some(verdict) => {
                         self.on_verdict(verdict, batcher, members, cx);
                         Change::None
                     }
-                    // The member is not a current suspect here, so treat the update like a gossiped dead message.
+                    // Like a gossiped dead message, this takes effect only after a round of this node's own pings.
                     None => members.on_dead(&accusation(incarnation, (&self.sender).into()), cx),
                 }
             }

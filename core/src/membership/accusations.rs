@@ -162,22 +162,23 @@ impl Members {
         Change::Confirmed { slot, by }
     }
 
-    /// Handles a peer's report that a member is dead. It has had time to refute there, so it gets
-    /// the minimum timeout here.
-    fn on_reported_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
+    /// Handles a peer's report that a member is dead, which makes it a suspect. It has had time to refute there, so it gets
+    /// the minimum timeout here. Also returns `true` if this node has already verified the failure.
+    fn on_reported_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> (Change, bool) {
         let change = self.on_suspect(dead, cx);
         let slot = self.table.find(dead.name);
         let known = |slot| self.table.get(slot).map(|it| it.incarnation);
-        if let Some(slot) = slot.filter(|&it| known(it) == Some(dead.incarnation)) {
-            self.hasten_suspicion(slot, cx);
-        }
-        change
+        let Some(slot) = slot.filter(|&it| known(it) == Some(dead.incarnation)) else {
+            return (change, false);
+        };
+        self.hasten_suspicion(slot, cx);
+        (change, self.report_dead(slot, cx))
     }
 
     /// Handles another member that a push/pull lists as dead. It only becomes a suspect, so that it can still refute.
     pub(crate) fn on_listed_dead(&mut self, dead: &Accusation<'_>, cx: &mut Cx) -> Change {
         self.mark_refused_dead(dead);
-        self.on_reported_dead(dead, cx)
+        self.on_reported_dead(dead, cx).0
     }
 
     /// Verifies a member's address within the minimum timeout. Unlike probes, that works for many members at
@@ -227,8 +228,8 @@ impl Members {
             return Change::None;
         }
         if state.is_live() && !left && cx.params.lifeguard.suspicion {
-            let change = self.on_reported_dead(dead, cx);
-            if !self.report_dead(slot, cx) {
+            let (change, is_verified) = self.on_reported_dead(dead, cx);
+            if !is_verified {
                 return change;
             }
         }

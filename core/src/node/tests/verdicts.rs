@@ -4,7 +4,7 @@ use super::batches::{
     NODES, cluster, cluster_with, receive, receive_encoded, roots, stop_probes, total,
 };
 use super::*;
-use crate::batch::codec::{Encoder, Update};
+use crate::batch::codec::{Encoder, Update, fingerprint};
 use crate::context::timers::Timer;
 use crate::membership::Source;
 use crate::membership::accusations::Silent;
@@ -12,7 +12,6 @@ use crate::membership::suspicion::tolerance::Lead;
 use crate::wire::message::Accusation;
 
 const SUSPICION: Update<'_> = Update::SuspectOfRoot(1);
-const VERDICT: Update<'_> = Update::Dead(1, [0; 2]);
 
 /// Longer than half of the minimum timeout, so that a verdict is not early.
 const WARNING: Duration = Duration::from_secs(5);
@@ -35,6 +34,22 @@ fn suspected(members: &[usize], time: Duration) -> Cluster {
     receive(&mut cluster, 0, members, SUSPICION);
     cluster.run(time);
     cluster
+}
+
+/// Returns a verdict on the profile that node 0 has of a member.
+fn verdict(cluster: &Cluster, member: &str) -> Update<'static> {
+    let record = cluster.nodes[0].members.named(member.into());
+    Update::Dead(1, fingerprint(&record.expect("a member").profile, 1))
+}
+
+/// Passes a batch with verdicts to node 0.
+fn receive_verdicts(cluster: &mut Cluster, members: &[usize]) {
+    let names = Vec::from_iter(members.iter().map(|n| name(*n)));
+    let mut encoder = Encoder::default();
+    for name in &names {
+        encoder.push(name.as_bytes(), verdict(cluster, name));
+    }
+    receive_encoded(cluster, 0, &encoder);
 }
 
 fn failed_at_node_0(cluster: &Cluster) -> Vec<usize> {
@@ -89,7 +104,7 @@ fn a_verdict_counts_only_if_the_member_does_not_answer() {
         if is_silent {
             silence(&mut cluster, 7);
         }
-        receive(&mut cluster, 0, &[7], VERDICT);
+        receive_verdicts(&mut cluster, &[7]);
         assert!(failed_at_node_0(&cluster).is_empty());
         cluster.run(SECOND);
         assert_eq!(failed_at_node_0(&cluster), failed);
@@ -100,7 +115,7 @@ fn a_verdict_counts_only_if_the_member_does_not_answer() {
 fn a_verdict_without_a_suspicion_only_begins_one() {
     let mut cluster = suspected(&[], WARNING);
     silence(&mut cluster, 7);
-    receive(&mut cluster, 0, &[7], VERDICT);
+    receive_verdicts(&mut cluster, &[7]);
     cluster.run(SECOND);
     assert!(cluster.nodes[0].member("node-7").unwrap().suspected());
 }
@@ -119,10 +134,29 @@ fn an_early_verdict_counts_only_for_an_isolated_member_that_refuses_connections(
         } else {
             cluster.filtered.insert((0, 7));
         }
-        receive(&mut cluster, 0, &[7], VERDICT);
+        receive_verdicts(&mut cluster, &[7]);
         cluster.run(SECOND);
         assert_eq!(failed_at_node_0(&cluster), failed);
     }
+}
+
+/// A node that has missed the verdict learns of the failure by repair.
+#[test]
+fn a_member_that_a_peer_lists_as_dead_fails_early_if_it_refuses_connections() {
+    let mut cluster = suspected(&[7], 2 * SECOND);
+    silence(&mut cluster, 7);
+    cluster.refusing.insert((0, 7));
+    let dead = Accusation {
+        incarnation: 1,
+        name: "node-7".into(),
+        from: "node-2".into(),
+    };
+    let Node { cx, members, .. } = &mut cluster.nodes[0];
+    cx.advance(cluster.now);
+    let _ = members.on_listed_dead(&dead, cx);
+    // The early round ends after 2.6 s, and the minimum timeout after 6 s.
+    cluster.run(3 * SECOND);
+    assert_eq!(failed_at_node_0(&cluster), [7]);
 }
 
 #[test]
@@ -136,7 +170,7 @@ fn an_early_verdict_waits_for_a_longer_refusal_timeout_and_then_counts() {
     silence(&mut cluster, 7);
     cluster.refusing.insert((0, 7));
     receive(&mut cluster, 0, &[7], SUSPICION);
-    receive(&mut cluster, 0, &[7], VERDICT);
+    receive_verdicts(&mut cluster, &[7]);
     cluster.run(2 * SECOND);
     assert!(failed_at_node_0(&cluster).is_empty());
     cluster.run(SECOND);
@@ -150,7 +184,7 @@ fn each_verdict_counts_only_the_silence_that_its_prober_has_seen() {
     // The first is about no suspect, and must not pass its lead on.
     for (name, millis) in [("node-6", 3_250), ("node-7", 600), ("node-8", 3_250)] {
         encoder.push_lead(Lead(millis));
-        encoder.push(name.as_bytes(), VERDICT);
+        encoder.push(name.as_bytes(), verdict(&cluster, name));
     }
     for member in [7, 8] {
         silence(&mut cluster, member);
@@ -169,7 +203,7 @@ fn a_verdict_that_comes_in_half_the_time_counts_half_of_its_lead() {
     let mut cluster = suspected(&[7, 8], WARNING / 2);
     let mut encoder = Encoder::default();
     encoder.push_lead(Lead(3_250));
-    encoder.push(b"node-7", VERDICT);
+    encoder.push(b"node-7", verdict(&cluster, "node-7"));
     silence(&mut cluster, 7);
     cluster.filtered.insert((0, 7));
     receive_encoded(&mut cluster, 0, &encoder);
@@ -193,7 +227,7 @@ fn an_early_verdict_ends_the_suspicion_at_the_minimum_timeout_and_not_a_round_la
         cluster.run(WARNING + offset);
         let mut encoder = Encoder::default();
         encoder.push_lead(Lead::NONE);
-        encoder.push(b"node-7", VERDICT);
+        encoder.push(b"node-7", verdict(&cluster, "node-7"));
         silence(&mut cluster, 7);
         cluster.filtered.insert((0, 7));
         receive_encoded(&mut cluster, 0, &encoder);
@@ -244,7 +278,7 @@ fn a_suspect_that_is_old_or_has_just_returned_delays_no_early_verdict() {
         cluster.refusing.insert((0, 7));
         receive(&mut cluster, 0, &[7], SUSPICION);
         cluster.run(2 * SECOND);
-        receive(&mut cluster, 0, &[7], VERDICT);
+        receive_verdicts(&mut cluster, &[7]);
         cluster.run(SECOND);
         assert_eq!(failed_at_node_0(&cluster), [7]);
     }
@@ -255,9 +289,9 @@ fn a_verdict_waits_for_its_ping_while_others_have_used_up_the_limit() {
     let gone: Vec<usize> = (10..26).collect();
     let mut cluster = suspected(&[&gone[..], &[7]].concat(), 2 * WARNING);
     cluster.down.extend(&gone);
-    receive(&mut cluster, 0, &gone, VERDICT);
+    receive_verdicts(&mut cluster, &gone);
     cluster.run(SECOND * 11 / 20);
-    receive(&mut cluster, 0, &[7], VERDICT);
+    receive_verdicts(&mut cluster, &[7]);
     cluster.run(SECOND * 7 / 10);
     assert_eq!(failed_at_node_0(&cluster), gone);
     assert!(!cluster.kinds(0, 7).contains(&MemberEventKind::Failed));
@@ -274,10 +308,36 @@ fn many_verdicts_are_verified_by_a_sample() {
         if !are_silent {
             cluster.down.clear();
         }
-        receive(&mut cluster, 0, &members, VERDICT);
+        receive_verdicts(&mut cluster, &members);
         cluster.run(SECOND * 7 / 10);
         assert_eq!(failed_at_node_0(&cluster), failed);
         assert_eq!(cluster.nodes[0].counters().verification_pings, 1);
+    }
+}
+
+/// The root lists a member that has moved at its former address, and so does not publish its refutation.
+#[test]
+fn a_verdict_on_a_former_address_fails_no_member_with_a_sample() {
+    let members: Vec<usize> = (10..50).collect();
+    for moved in [10, 49] {
+        let mut cluster = suspected(&[], Duration::ZERO);
+        cluster.down.extend(&members);
+        receive(&mut cluster, 0, &members, SUSPICION);
+        cluster.run(WARNING);
+        cluster.down.remove(&moved);
+        let names = Vec::from_iter(members.iter().map(|n| name(*n)));
+        let mut encoder = Encoder::default();
+        for (name, &member) in names.iter().zip(&members) {
+            let update = match member == moved {
+                true => Update::Dead(1, [0; 2]),
+                false => verdict(&cluster, name),
+            };
+            encoder.push(name.as_bytes(), update);
+        }
+        receive_encoded(&mut cluster, 0, &encoder);
+        cluster.run(SECOND);
+        let others = members.iter().copied().filter(|it| *it != moved);
+        assert_eq!(failed_at_node_0(&cluster), Vec::from_iter(others));
     }
 }
 
@@ -294,7 +354,7 @@ fn with_deferred_verdict(members: &[usize]) -> Cluster {
     node.handle_tick(cluster.now);
     node.cx.on_outage();
     node.cx.on_warning(crate::member::UNTAGGED);
-    receive(&mut cluster, 0, members, VERDICT);
+    receive_verdicts(&mut cluster, members);
     cluster
 }
 
@@ -351,7 +411,7 @@ fn a_verdict_does_not_count_the_silence_before_an_answer() {
     node.members.on_answer(slot, &mut node.cx);
     silence(&mut cluster, 7);
     cluster.filtered.extend((0..NODES).map(|node| (node, 7)));
-    receive(&mut cluster, 0, &[7], VERDICT);
+    receive_verdicts(&mut cluster, &[7]);
     // The minimum timeout is 8 s.
     cluster.run(7 * SECOND);
     assert!(failed_at_node_0(&cluster).is_empty());
@@ -377,7 +437,7 @@ fn a_suspect_that_has_answered_is_pinged_until_it_refutes() {
 fn a_node_that_stalls_during_the_last_round_repeats_it() {
     let mut cluster = suspected(&[7], WARNING);
     silence(&mut cluster, 7);
-    receive(&mut cluster, 0, &[7], VERDICT);
+    receive_verdicts(&mut cluster, &[7]);
     cluster.nodes[0].handle_tick(cluster.now + 3 * SECOND);
     assert!(failed_at_node_0(&cluster).is_empty());
 }
