@@ -172,4 +172,4 @@ fn a_recorded_run_repeats_action_by_action() {
     assert_eq!(first, EXPECTED, "in hexadecimal: {first:#x}");
 }
 
-const EXPECTED: u64 = 0x8cba_a15b_eaeb_5c9d;
+const EXPECTED: u64 = 0x672f_edbe_2236_43c1;

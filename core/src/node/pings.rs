@@ -3,6 +3,7 @@
 use core::net::SocketAddr;
 
 use super::Node;
+use crate::context::delay::Place;
 use crate::context::delay::pings::Purpose;
 use crate::context::dest::{Dest, given_or};
 use crate::context::outbox::Output;
@@ -145,18 +146,19 @@ impl Node {
                     self.transport.streams.abandon(stream, &mut self.cx);
                 }
                 // A late ack from the member itself shows that its path works.
-                let is_sender = |it: &Record| same_endpoint(it.profile.addr, from);
-                if !self.members.get(slot).is_some_and(is_sender) {
-                    self.paths.on_silent(slot, &self.members, &mut self.cx);
-                } else {
+                let is_sender = |it: &&Record| same_endpoint(it.profile.addr, from);
+                if let Some(sender) = self.members.get(slot).filter(is_sender) {
                     let round_trip = self.cx.now.since(sent);
                     if round_trip <= self.cx.params.probe_timeout {
-                        self.cx.on_lost_packet(from);
+                        self.cx
+                            .on_lost_packet(Place::of_member(&sender.profile), false);
                     }
                     // Under heavy loss most probes end here, and repair would hardly ever begin.
                     if let Some(theirs) = checksums {
                         self.repair_handler().on_probe_ack(theirs, slot, round_trip);
                     }
+                } else {
+                    self.paths.on_silent(slot, &self.members, &mut self.cx);
                 }
             }
             Acked::Helped | Acked::Late => return,

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Detector;
+use super::{Detector, Probe};
 use crate::context::Cx;
 use crate::event::Event;
 
@@ -39,6 +39,21 @@ impl Awareness {
         match self.score {
             0 => duration,
             score => duration.saturating_mul(u32::from(score) + 1),
+        }
+    }
+}
+
+impl Probe {
+    /// Returns by how much its failure raises the health score.
+    ///
+    /// Helpers that run send an ack or a nack, so each missing nack suggests that this node is the slow one.
+    pub(super) fn blame(&self, cx: &Cx) -> i32 {
+        match (self.nacks_expected, self.nacks) {
+            (0, _) => 1,
+            // One nack in time shows that it is not. After a mass failure, the dead helpers would otherwise slow down
+            // the probes that have to find them. A node that stands for HashiCorp's agent counts them all.
+            (_, 1..) if cx.tree => 0,
+            (expected, nacks) => (expected - nacks).max(0),
         }
     }
 }

@@ -7,6 +7,7 @@ use super::repeats::time_for_helpers;
 use super::{Detector, witnesses};
 use crate::action::StreamId;
 use crate::context::Cx;
+use crate::context::budget::Site;
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
 use crate::member::Profile;
@@ -71,6 +72,7 @@ impl Detector {
             let understands_nack = helper.versions.protocol_max >= NACK_SINCE;
             let nack = cx.params.lifeguard.probe && understands_nack;
             probe.nacks_expected += i32::from(nack);
+            probe.has_tried_own_site |= nack && Site::at(helper.position) == cx.site;
             cx.push(Output::IndirectPing {
                 seq,
                 target: Box::new((profile.name.clone(), profile.addr)),

@@ -115,6 +115,8 @@ struct Probe {
     paid: usize,
     nacks_expected: i32,
     nacks: i32,
+    /// Whether it has pinged or asked a member of this node's own site.
+    has_tried_own_site: bool,
     /// The stream ping that accompanies the indirect probes.
     stream: Option<StreamId>,
     stream_acked: bool,
@@ -173,6 +175,7 @@ impl Detector {
             paid: 0,
             nacks_expected: 0,
             nacks: 0,
+            has_tried_own_site: Site::at(record.profile.position) == cx.site,
             stream: None,
             stream_acked: false,
             stream_refused: false,
@@ -250,13 +253,6 @@ impl Detector {
         if probe.paid > 0 {
             cx.refund(site, probe.paid);
         }
-        // Helpers that run send an ack or a nack, so each missing nack suggests that this node is
-        // the slow one (Lifeguard, section IV.A). Without helpers, the failed probe itself counts.
-        let missed = probe.nacks_expected - probe.nacks;
-        let blame = match probe.nacks_expected > 0 {
-            true => missed.max(0),
-            false => 1,
-        };
         // A moved member is no evidence of poor local health. Otherwise a node that has missed many
         // moves would slow down just when it has most to probe. The same holds in a minority, where
         // a census has shown that the helpers are out of reach.
@@ -267,7 +263,7 @@ impl Detector {
             .as_ref()
             .is_some_and(|census| census.is_trusted(cx))
         {
-            self.adjust_health(blame, cx);
+            self.adjust_health(probe.blame(cx), cx);
         }
         let refused = probe.refused.len() >= MIN_REFUSALS;
         cx.counters.refused_probes += u64::from(refused);
@@ -277,9 +273,9 @@ impl Detector {
         }
         let is_in_doubt = overdue::may_be_network(&probe, site, cx);
         let is_overdue = probe.may_be_answered_soon(record) && is_in_doubt;
-        // No helper has answered either, so this node may be cut off. Towards another site the census waits as long as the
-        // suspicion does, because its pings and their acks would fill the link after a brief fault.
-        if probe.nacks == 0 && (site == cx.site || !is_overdue) {
+        // No helper has answered either, so this node may be cut off. If only other sites are silent, the census waits as long
+        // as the suspicion does, because its pings and their acks would fill the link after a brief fault.
+        if probe.nacks == 0 && (probe.has_tried_own_site || !is_overdue) {
             self.begin_census(members, cx);
         }
         if is_overdue {

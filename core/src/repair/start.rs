@@ -9,7 +9,7 @@ use core::time::Duration;
 use super::steps::Delivery;
 use super::{RepairHandler, sites};
 use crate::context::budget::{PACKET_COST, Priority, Site};
-use crate::context::delay::Place;
+use crate::context::delay::{Place, longest_prompt_wait};
 use crate::context::peer::Peer;
 use crate::member::release::{Release, advertised};
 use crate::member::{Profile, Slot};
@@ -80,8 +80,10 @@ impl RepairHandler<'_> {
                 topic != Topic::Members && (doubts_site || has_turn && is_held_up)
             }
         };
-        if may_ask && self.cx.is_congested(self.cx.site) {
+        let has_met_no_queue = round_trip.is_some_and(|it| it <= longest_prompt_wait(self.cx));
+        if may_ask && self.cx.is_congested(self.cx.site) && !has_met_no_queue {
             // Without tags, any member may be behind the queue. A neighbour probably is not, and passes on what it gets.
+            // It is only the second choice, because a broadcast that has missed this node may have missed that one too.
             let peer = self.random_neighbour();
             self.ask(topic, peer);
         } else if may_ask {

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use serf_core::{Cause, Config, Event, LossTracker, MemberEvent, MemberEventKind, Status};
 use serf_sim::check::{Check, FalseFailures, NetworkChange, Observation, What};
-use serf_sim::scenario::{Scenario, builtins};
+use serf_sim::scenario::{Scenario, Trial, builtins};
 use serf_sim::{Cut, Failure, Link, Route, World};
+
+use super::thin_links::holds_in_seeds;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -94,6 +96,39 @@ fn a_lossy_member_does_not_delay_the_detection_of_a_crash() -> Result<(), Failur
         has_failed(world, 0)
     })?;
     Ok(())
+}
+
+/// Half of the helpers of each probe are dead too. The short suspicion leaves no time to make up for slow probes.
+#[test]
+fn the_survivors_of_a_mass_failure_keep_the_pace_of_their_probes() {
+    let text = "lasts = '25s'
+        cluster = { nodes = 44, joined = true }
+        config.suspicion_mult = 1
+        expect.pairs = true
+        fault = [{ at = '5s', crash.nodes = '0..22' }]";
+    holds_in_seeds(text, 24);
+}
+
+/// Their own suspicions would make each crash look like a fault of the network.
+#[test]
+fn members_that_keep_failing_and_returning_do_not_delay_the_detection_of_a_crash() {
+    let flap = "loss = 1.0, flap = { down = '14s', up = '3s' }";
+    let text = format!(
+        "lasts = '103s'
+        cluster = {{ nodes = 24, joined = true }}
+        expect = {{ detected_within = '7s', except = [3, 9, 17] }}
+        fault = [
+            {{ at = '2s', for = '90s', link = {{ side = [3], {flap} }} }},
+            {{ at = '7s', for = '90s', link = {{ side = [9], {flap} }} }},
+            {{ at = '13s', for = '90s', link = {{ side = [17], {flap} }} }},
+            {{ at = '60s', crash.nodes = [5] }},
+            {{ at = '75s', crash.nodes = [12] }},
+        ]"
+    );
+    // The wait for the first probes is random, so this is a target for most runs.
+    let trial = Trial::parse(&text).unwrap();
+    let in_time = (0..12).filter(|seed| trial.run(*seed).held()).count();
+    assert!(in_time >= 8, "{in_time} of 12");
 }
 
 #[test]

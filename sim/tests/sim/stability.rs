@@ -2,6 +2,8 @@
 
 use serf_sim::scenario::{Report, Trial};
 
+use super::thin_links::holds_in_seeds;
+
 fn run(link: &str, trigger: &str, keys: &[(&str, &str)]) -> Report {
     loaded_link(link, trigger, keys).run(0)
 }
@@ -56,10 +58,7 @@ fn the_backlog_behind_a_long_queue_drains_with_it() {
             { at = '25s', for = '1043ms', link = { side = '0..2', cross_traffic = 97020 } },
         ]
         expect.back_to_normal_within = '10s'";
-    let trial = Trial::parse(text).unwrap();
-    for report in (0..32).map(|seed| trial.run(seed)) {
-        assert!(report.held(), "{report}");
-    }
+    holds_in_seeds(text, 32);
 }
 
 /// Reminders keep the budget low, and the links to the forwarders need a poll before they are used again.
@@ -74,10 +73,7 @@ fn queries_between_sites_are_prompt_again_after_a_moment_of_loss() {
             { at = '25s', for = '1408ms', link = { side = '0..5', loss = 0.5 } },
         ]
         expect.back_to_normal_within = '10s'";
-    let trial = Trial::parse(text).unwrap();
-    for report in (0..32).map(|seed| trial.run(seed)) {
-        assert!(report.held(), "{report}");
-    }
+    holds_in_seeds(text, 32);
 }
 
 #[test]
@@ -129,11 +125,7 @@ fn heavy_random_loss_does_not_starve_recovery() {
         network.loss = 0.3
         work = [{ every = '100ms', until = '30s', event.payload = 100 }]
         expect.delivered_to_all_within = '10s'";
-    let trial = Trial::parse(text).unwrap();
-    for seed in 0..6 {
-        let report = trial.run(seed);
-        assert!(report.held(), "{report}");
-    }
+    holds_in_seeds(text, 6);
 }
 
 #[test]
@@ -163,11 +155,7 @@ fn offers_of_repair_do_not_starve_the_link_that_has_to_carry_them() {
         fault = [{ at = '0s', for = '729ms', partition.side = [0] }]
         work = [{ every = '92ms', until = '10s', event.payload = 0 }]
         expect.delivered_to_all_within = '8s'";
-    let trial = Trial::parse(text).unwrap();
-    for seed in 0..100 {
-        let report = trial.run(seed);
-        assert!(report.held(), "{report}");
-    }
+    holds_in_seeds(text, 100);
 }
 
 /// Without tags, the members on both sides share one budget, and no ack is ever late.
@@ -188,11 +176,7 @@ fn a_policer_between_untagged_sites_does_not_stay_full() {
             expect.back_to_normal_within = '10s'",
             nodes - first_site
         );
-        let trial = Trial::parse(&text).unwrap();
-        for seed in 0..seeds {
-            let report = trial.run(seed);
-            assert!(report.held(), "{report}");
-        }
+        holds_in_seeds(&text, seeds);
     }
 }
 
@@ -222,11 +206,7 @@ fn a_brief_cut_between_the_sites_of_a_small_cluster_causes_no_storm_of_suspicion
             { at = '25s', for = '2s', partition.side = '0..8' },
         ]
         expect = { back_to_normal_within = '10s', taken_for_failed = 0 }";
-    let trial = Trial::parse(text).unwrap();
-    for seed in 0..10 {
-        let report = trial.run(seed);
-        assert!(report.held(), "{report}");
-    }
+    holds_in_seeds(text, 10);
 }
 
 /// Runs ten seeds in which another program's burst fills a queue of three seconds between two sites.
@@ -244,11 +224,7 @@ fn recovers_from_full_queue(sites: [usize; 2], has_tags: bool, bandwidth: usize,
         expect.back_to_normal_within = '10s'",
         sites[0] + sites[1]
     );
-    let trial = Trial::parse(&text).unwrap();
-    for seed in 0..10 {
-        let report = trial.run(seed);
-        assert!(report.held(), "{report}");
-    }
+    holds_in_seeds(&text, 10);
 }
 
 #[test]
@@ -281,22 +257,28 @@ fn the_first_events_across_a_partial_partition_between_tagged_sites_take_five_se
 }
 
 /// Probes are half of this load, and the link carries about twice as much.
-///
-/// This does not prove the guarantee: about one further seed in ten fails, and so do all with a long queue or a policer.
+fn nearly_idle_link_recovers(link: &str) {
+    let text = format!(
+        "lasts = '48s'
+        cluster = {{ nodes = 100, joined = true, region_tags = false }}
+        network.regions = {{ nodes = [50, 50], distances = [['1ms', '10ms'], ['10ms', '1ms']] }}
+        work = [{{ from = '10s', until = '47s', every = '333ms', event.payload = 100 }}]
+        fault = [
+            {{ for = '48s', link = {{ side = '0..50', {link}, bytes_per_second = 18000 }} }},
+            {{ at = '25s', for = '1s', partition.side = '0..50' }},
+        ]
+        expect = {{ back_to_normal_within = '10s', taken_for_failed = 0 }}"
+    );
+    holds_in_seeds(&text, 4);
+}
+
+/// This does not prove the guarantee, which a long queue or a longer cut still violates.
 #[test]
 fn a_nearly_idle_link_between_untagged_sites_recovers_with_half_to_spare() {
-    let text = "lasts = '48s'
-        cluster = { nodes = 100, joined = true, region_tags = false }
-        network.regions = { nodes = [50, 50], distances = [['1ms', '10ms'], ['10ms', '1ms']] }
-        work = [{ from = '10s', until = '47s', every = '333ms', event.payload = 100 }]
-        fault = [
-            { for = '48s', link = { side = '0..50', queue = 8000, bytes_per_second = 18000 } },
-            { at = '25s', for = '1s', partition.side = '0..50' },
-        ]
-        expect = { back_to_normal_within = '10s', taken_for_failed = 0 }";
-    let trial = Trial::parse(text).unwrap();
-    for seed in 0..4 {
-        let report = trial.run(seed);
-        assert!(report.held(), "{report}");
-    }
+    nearly_idle_link_recovers("queue = 8000");
+}
+
+#[test]
+fn a_nearly_idle_policer_between_untagged_sites_recovers_with_half_to_spare() {
+    nearly_idle_link_recovers("queue = 8000, policer = true");
 }

@@ -4,7 +4,7 @@
 
 use serf_sim::scenario::Trial;
 
-fn holds_in_seeds(text: &str, seeds: u64) {
+pub(super) fn holds_in_seeds(text: &str, seeds: u64) {
     let trial = Trial::parse(text).unwrap();
     for seed in 0..seeds {
         let report = trial.run(seed);

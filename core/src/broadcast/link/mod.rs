@@ -272,9 +272,7 @@ impl Link {
         self.settle(seq, flight, cx);
         self.measure(flight, cx);
         // A peer that was only late would have acknowledged an earlier packet first.
-        if self.is_silent() && flight.sent >= self.last_timeout {
-            cx.on_lost_packet(self.peer.dest.addr);
-        }
+        let proves_loss = self.is_silent() && flight.sent >= self.last_timeout;
         self.timeouts = 0;
         self.is_bypassed = false;
         // Only the ack of a packet that was sent after the timeout proves the loss. After that of
@@ -300,6 +298,10 @@ impl Link {
         } else {
             // The ack of a poll must not reset this, because it says nothing about large packets.
             self.losses = 0;
+        }
+        // This can empty the budget. One lost packet is no reason to drop its own copy, so it comes after that.
+        if proves_loss {
+            cx.on_lost_packet(Place::of_link(&self.peer), self.large_losses > 0);
         }
         if is_large(&items) {
             self.large_losses = 0;

@@ -173,7 +173,7 @@ impl Cx {
         cost <= spare && self.budgets.get(site).is_none_or(is_left)
     }
 
-    /// Returns `true` from when a late ack or silence has emptied a budget until that has recovered.
+    /// Returns `true` from when a late ack, a first loss or silence has emptied a budget until that has recovered.
     #[inline]
     pub(crate) fn is_congested(&self, site: Site) -> bool {
         let is_withheld = |budget: &Budget| !budget.withheld.is_zero();
@@ -251,14 +251,15 @@ impl Cx {
     /// Rewards an ack that has met no queue with the cost of some `polls`.
     #[inline]
     pub(crate) fn earn(&mut self, site: Site, polls: usize) {
-        // A congested budget earns nothing. Without tags, the members on this side of a full link
-        // keep answering promptly, and would pay for guesses that keep it full.
-        if self.budgets.get(site).is_some() && !self.is_congested(site) {
+        // Without tags, the members on this side of a long queue keep answering promptly, and would pay for guesses that
+        // keep it full. Sick members must not stop the earnings, though, or their retries would keep the budget congested.
+        let has_queue = || self.is_congested(site) && self.has_lagging_part();
+        if self.budgets.get(site).is_some() && !has_queue() {
             self.credit(site, self.price(site, polls * PACKET_COST));
         }
     }
 
-    /// Empties a budget because an ack has come after its timeout. The path has a queue, which every guess would lengthen.
+    /// Empties a budget because of a late ack or a first loss. The path may be full, and every guess would keep it so.
     #[cold]
     pub(super) fn on_queue_ahead(&mut self, site: Site) {
         // One late peer may only have paused, so it leaves enough for the first retries to the

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Config;
+use crate::context::delay::{Place, Seen};
 
 const SITE: Site = Site(1);
 
@@ -72,7 +73,7 @@ fn refunds_never_fill_a_budget_beyond_its_capacity() {
 }
 
 #[test]
-fn a_queue_stops_guesses_and_earnings_until_it_has_drained() {
+fn a_queue_stops_guesses_until_it_has_drained() {
     let mut cx = context();
     cx.on_queue_ahead(SITE);
     assert!(
@@ -80,10 +81,24 @@ fn a_queue_stops_guesses_and_earnings_until_it_has_drained() {
         "one peer may only have paused"
     );
     cx.on_queue_ahead(SITE);
-    (0..100).for_each(|_| cx.earn(SITE, POLLS_PER_ANSWER));
     assert!(cx.is_congested(SITE) && !cx.can_afford(SITE, Priority::Retry));
     cx.on_queue_drained(SITE);
     assert!(!cx.is_congested(SITE) && cx.can_afford(SITE, Priority::Failing));
+}
+
+#[test]
+fn prompt_answers_end_a_congestion_unless_two_members_of_the_site_lag() {
+    let is_congested = |(lagging, answers): (u8, usize)| {
+        let mut cx = Cx::alone(Config::lan());
+        for host in 1..=lagging {
+            let member = Place::untagged(core::net::SocketAddr::from(([10, 0, 0, host], 7946)));
+            cx.on_round_trip(member, Duration::from_secs(1), Seen::Nothing);
+        }
+        (0..answers).for_each(|_| cx.earn(cx.site, POLLS_PER_ANSWER));
+        cx.is_congested(cx.site)
+    };
+    let cases = [(1, 9), (1, 11), (2, 100)];
+    assert_eq!(cases.map(is_congested), [true, false, true]);
 }
 
 #[test]

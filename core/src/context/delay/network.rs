@@ -23,15 +23,15 @@ const REUNION_PROBES: u32 = 120;
 pub(crate) const MAX_SICK_MEMBERS: usize = 4;
 
 impl Cx {
-    /// Returns `true` if a member has warned of a full link, or more peers lag than chance explains. Those that say that they are
-    /// ailing have an explanation, and do not count.
+    /// Returns `true` if more peers lag than chance explains. Those that say that they are ailing have an explanation, and do not count.
+    ///
+    /// A warning is no such sign. Its sender may be one of a few distant members, to which all others seem late.
     pub(crate) fn has_sign_of_full_link(&self) -> bool {
         let records = &self.delays.records;
-        let is_warned = |region| records.has_warning_of(region, self.now);
         let mut lagging = records.late_peers(self.now).filter(|&(peer, delay)| {
             !self.lag_at(delay).is_zero() && !self.delays.ailing.has_declared(peer)
         });
-        records.regions().any(is_warned) || lagging.nth(MAX_SICK_MEMBERS).is_some()
+        lagging.nth(MAX_SICK_MEMBERS).is_some()
     }
 
     /// Returns `true` if a packet to a member would probably wait in a queue.

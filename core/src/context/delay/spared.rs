@@ -56,7 +56,7 @@ impl Spared {
 }
 
 impl Cx {
-    /// Returns `true` if some members of this node's own site lag, so that others may be spared.
+    /// Returns `true` if some members of this node's own site lag, and are not ailing. They may be behind a full link.
     #[inline]
     pub(crate) fn has_lagging_part(&self) -> bool {
         let delay = || self.delays.records.of_part_of_site(self.site.0, self.now);

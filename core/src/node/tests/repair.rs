@@ -131,9 +131,10 @@ fn a_slow_peer_that_has_emptied_the_budget_stops_no_repair_between_prompt_ones()
 }
 
 #[test]
-fn a_node_whose_budget_a_queue_has_emptied_asks_only_a_neighbour() {
+fn a_node_whose_budget_a_queue_has_emptied_asks_a_neighbour_unless_the_ack_was_prompt() {
     let (size, far) = (22, 11);
-    for has_queue in [false, true] {
+    for (has_queue, millis, asks_far) in [(false, 100, true), (true, 100, false), (true, 10, true)]
+    {
         let mut cluster = Cluster::joined(size, Config::lan());
         cluster.run(3 * SECOND);
         let node = &mut cluster.nodes[0];
@@ -144,7 +145,7 @@ fn a_node_whose_budget_a_queue_has_emptied_asks_only_a_neighbour() {
         theirs.topics[Topic::Events as usize] ^= 2;
         let peer = node.members.table().find((&name(far)).into());
         let mut repair = node.repair_handler();
-        repair.on_probe_ack(theirs, peer.expect("a member"), SECOND / 100);
+        repair.on_probe_ack(theirs, peer.expect("a member"), SECOND / 1_000 * millis);
         let is_asked = |peer: &usize| {
             let member = node.members.named((&name(*peer)).into());
             let id = member.expect("a member").profile.id;
@@ -152,7 +153,7 @@ fn a_node_whose_budget_a_queue_has_emptied_asks_only_a_neighbour() {
         };
         let asked = Vec::from_iter((1..size).filter(is_asked));
         assert!(
-            matches!(asked[..], [peer] if (peer == far) != has_queue),
+            matches!(asked[..], [peer] if (peer == far) == asks_far),
             "{asked:?}"
         );
     }

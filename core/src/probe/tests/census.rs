@@ -1,5 +1,7 @@
 //! The census of a node that may be in a minority.
 
+use alloc::sync::Arc;
+
 use super::*;
 use crate::context::Phase;
 use crate::intent::Intent;
@@ -59,6 +61,26 @@ fn a_minority_suspects_the_silent_members_after_a_wait_that_grows_with_the_clust
         assert!(suspects.len() >= 89 && suspects.iter().all(|it| !is_near(it.1)));
         assert!(!node.is_counting());
     }
+}
+
+#[test]
+fn a_silent_member_of_another_site_causes_a_census_at_once_if_a_helper_of_this_one_is_silent_too() {
+    let begins_census = |is_alone: bool| {
+        let (_, probed) = Prober::among(100).probe();
+        let mut table = fixture::table_of(100);
+        for slot in (1..100).filter(|slot| is_alone || *slot == probed) {
+            let mut profile = fixture::profile_of(slot);
+            profile.position |= 1 << 63;
+            table.set_profile(slot, Arc::new(profile));
+        }
+        let mut node = Prober::with(Config::lan(), table);
+        node.cx.site = Site::at(fixture::profile_of(0).position);
+        node.probe();
+        node.ask_helpers();
+        node.end_probe(true);
+        node.is_counting()
+    };
+    assert_eq!([false, true].map(begins_census), [true, false]);
 }
 
 #[test]

@@ -179,7 +179,7 @@ fn steps(is_large: bool, prepare: impl Fn(&mut Cx)) -> Vec<Step> {
 }
 
 fn lose_packet(cx: &mut Cx) {
-    cx.on_lost_packet(SocketAddr::from(([10, 0, 0, 3], 7946)));
+    cx.assume_lasting_loss();
 }
 
 fn move_to_other_site(cx: &mut Cx) {

@@ -230,16 +230,19 @@ fn the_nack_of_an_earlier_probe_is_counted_as_stale() {
 }
 
 #[test]
-fn a_failed_probe_costs_health_for_each_missing_nack_or_once_without_helpers() {
-    let health_after = |(size, nacks)| {
+fn a_failed_probe_costs_health_for_each_helper_unless_one_has_answered() {
+    let health_after = |(size, nacks, is_legacy): (Slot, u8, bool)| {
         let mut node = Prober::among(size);
+        node.cx.tree = !is_legacy;
         let (seq, _) = node.probe();
         node.ask_helpers();
         (0..nacks).for_each(|_| node.detector.on_nack(seq, &mut node.cx));
         node.end_probe(false);
         node.detector.health()
     };
-    assert_eq!([(2, 0), (6, 3), (6, 1)].map(health_after), [1, 0, 2]);
+    let cases = [(2, 0, false), (6, 0, false), (6, 1, false)];
+    assert_eq!(cases.map(health_after), [1, 3, 0]);
+    assert_eq!([(6, 1, true), (6, 3, true)].map(health_after), [2, 0]);
 }
 
 #[test]

@@ -41,6 +41,7 @@ fn a_poll_and_a_retransmission_earn_unless_their_payload_was_lost_before() {
         }
         time_out(&mut link, &mut cx);
         link.transmit(4, ROOM, &mut cx);
+        cx.assume_lasting_loss();
         assert_eq!(gain_from_ack(&mut link, 4, &mut cx), of_poll);
         link.transmit(5, ROOM, &mut cx);
         assert_eq!(gain_from_ack(&mut link, 5, &mut cx), of_payload);
@@ -69,7 +70,7 @@ fn a_small_payload_earns_as_its_own_poll_only_with_its_second_copy() {
         let mut cx = Cx::alone(Config::lan());
         let mut link = link_after(&[], &mut cx);
         (link.queue[0].size, link.queued_bytes) = (10, 10);
-        cx.on_lost_packet(link.peer.dest.addr);
+        cx.assume_lasting_loss();
         link.transmit(1, ROOM, &mut cx);
         for seq in 2..=copies {
             time_out(&mut link, &mut cx);

@@ -313,7 +313,7 @@ fn while_packets_get_lost_a_bypass_waits_if_it_would_use_up_the_budget() {
         let mut link = link_after(&[], &mut cx);
         cx.site = link.site();
         if has_losses {
-            cx.on_lost_packet(link.peer.dest.addr);
+            cx.assume_lasting_loss();
         }
         let mut piece = Item::new([0; ROOM].into(), ROOM, cx.now);
         piece.members = 10;
@@ -333,7 +333,7 @@ fn a_small_payload_is_its_own_poll_only_while_packets_get_lost() {
         let mut cx = Cx::alone(Config::lan());
         let mut link = Link::new(link_after(&[], &mut cx).peer, &cx);
         if has_lost_packets {
-            cx.on_lost_packet(link.peer.dest.addr);
+            cx.assume_lasting_loss();
         }
         link.push(Item::new([0; 10].into(), 10, cx.now), &mut cx);
         [1, 2, 3, 4, 5].map(|seq| {

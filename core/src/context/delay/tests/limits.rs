@@ -109,15 +109,33 @@ fn a_full_link_lengthens_the_waits_that_depend_on_no_single_peer() {
 }
 
 #[test]
+fn only_the_first_loss_empties_the_budget_and_only_that_of_a_small_packet_within_the_site() {
+    let mut cx = after(&[]);
+    cx.site = Site(0);
+    for (region, was_large) in [(1, false), (0, true)] {
+        let mut cx = cx.clone();
+        cx.on_lost_packet(place(region, 1), was_large);
+        assert!(cx.has_lost_packets() && !cx.is_short_of_budget());
+    }
+
+    let is_congested = [0, 20_000, 20_000, 30_000].map(|time| {
+        wait(time, &mut cx);
+        cx.on_lost_packet(place(0, 1), false);
+        cx.is_congested(cx.site)
+    });
+    assert_eq!(is_congested, [true, false, false, true]);
+}
+
+#[test]
 fn an_outage_a_warning_and_a_lost_packet_each_count_for_a_fixed_time() {
     let mut cx = after(&[]);
     cx.on_outage();
     cx.on_warning(0);
-    cx.on_lost_packet(place(0, 1).addr);
+    cx.on_lost_packet(place(0, 1), false);
     let in_force = [15_999, 1, 13_999, 1].map(|time| {
         wait(time, &mut cx);
         [
-            cx.has_sign_of_full_link(),
+            cx.delays.records.has_warning_of(0, cx.now),
             cx.is_in_outage(),
             cx.has_lost_packets(),
         ]

@@ -1,8 +1,9 @@
 //! What the other suspects say about a failure.
 
 use super::*;
+use crate::context::delay::{Place, Seen};
 use crate::member::UNTAGGED;
-use crate::membership::fixture::is_as_new;
+use crate::membership::fixture::{self, is_as_new};
 
 impl Observer {
     fn declare_ailing(&mut self, members: Range<Slot>) {
@@ -146,16 +147,22 @@ fn an_outage_has_more_steady_suspects_than_four_and_than_an_eighth_of_the_member
 }
 
 #[test]
-fn two_suspects_are_an_outage_beside_a_warning() {
-    let is_outage = |(suspects, is_warned): (Slot, bool)| {
+fn two_suspects_are_an_outage_beside_five_lagging_peers_but_not_beside_a_warning() {
+    let is_outage = |(suspects, lagging): (Slot, Slot)| {
         let mut node = Observer::among(100);
-        if is_warned {
-            node.cx.on_warning(UNTAGGED);
+        node.cx.on_warning(UNTAGGED);
+        for slot in 50..50 + lagging {
+            let peer = Place::untagged(fixture::addr_of(slot));
+            node.cx
+                .on_round_trip(peer, Duration::from_secs(1), Seen::Nothing);
+            // A prompt ack of another member shows that not the whole site is late.
+            let other = Place::untagged(fixture::addr_of(1));
+            node.cx.on_round_trip(other, Duration::ZERO, Seen::Nothing);
         }
         node.receive_batch(2..2 + suspects);
         node.cx.is_in_outage()
     };
-    let cases = [(2, true), (1, true), (2, false)];
+    let cases = [(2, 5), (1, 5), (2, 4)];
     assert_eq!(cases.map(is_outage), [true, false, false]);
 }
 
