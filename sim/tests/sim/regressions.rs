@@ -34,6 +34,7 @@ macro_rules! scenarios_hold {
 }
 
 scenarios_hold! {
+    no_copy_is_left_to_a_repair_that_is_turned_off: "750934-spare-copy-without-checksums",
     searches_do_not_starve_repair: "187-searches-starve-repair",
     one_slow_peer_does_not_keep_a_search_from_its_relays: "407845-slow-peer-starves-a-search",
     a_cut_just_before_a_pause_counts_towards_it: "401367-pause-after-a-cut",

@@ -140,8 +140,9 @@ impl Link {
     /// After a cut, there is a copy for each member that a bypass has tried. A payload should cross that link about once, and
     /// those members can repair from their neighbours. Without tags, the signs of that link are a queue, or losses and a low budget.
     pub(super) fn drop_spare_copies(&mut self, cx: &Cx) {
-        let may_cross = self.site() != cx.site || cx.is_congested(self.site());
+        // Without checksums, nothing would find a copy that one lost packet has made look spare.
         let has_checksums = !cx.params.push_pull_interval.is_zero();
+        let may_cross = self.site() != cx.site || has_checksums && cx.is_congested(self.site());
         let leaves_to_repair = has_checksums
             && self.has_timed_out_lately(cx)
             && !cx.can_afford(self.site(), Priority::Speculative);
