@@ -272,7 +272,7 @@ fn nearly_idle_link_recovers(link: &str) {
     holds_in_seeds(&text, 4);
 }
 
-/// This does not prove the guarantee, which a long queue or a longer cut still violates.
+/// This does not prove the guarantee: about one further seed in ten fails, and so do all with a long queue.
 #[test]
 fn a_nearly_idle_link_between_untagged_sites_recovers_with_half_to_spare() {
     nearly_idle_link_recovers("queue = 8000");
