@@ -150,6 +150,9 @@ impl Links {
             cx.counters.link_drops += link.items().count() as u64;
             *link = new(cx);
         }
+        if link.is_silence_outdated(cx) {
+            link.reset_timeouts();
+        }
         self.active.insert(peer.id);
         link.peer = peer;
         link.push(item, cx);

@@ -143,7 +143,7 @@ fn choose_forwarder(members: Range<usize>, ring: RingView<'_>, links: &Links, cx
     members.end - 1
 }
 
-/// Returns the index of the member that is to forward to the rest of `members`, if they are in another site.
+/// Returns the index of the member that is to forward to the rest of `members`, if they may be in another site.
 ///
 /// That is the first one that answers and is not ailing. Their delays are not compared, because those mostly show the queue
 /// of the link between the sites. Each member that was passed over would put a further copy into that queue.
@@ -153,7 +153,8 @@ fn choose_entry(
     links: &Links,
     cx: &Cx,
 ) -> Option<usize> {
-    if Site::at(ring.position(members.start)) == cx.site {
+    // Without tags, a congested budget is the only sign of such a link.
+    if Site::at(ring.position(members.start)) == cx.site && !cx.is_congested(cx.site) {
         return None;
     }
     let can_forward = |&index: &usize| {
@@ -235,7 +236,8 @@ fn forwarding_delay(member: &Record, links: &Links, cx: &Cx) -> Option<Duration>
         true => cx.params.probe_timeout,
         false => cx.peer_delay(member.profile.addr) / 2,
     };
-    match links.get(member.profile.id) {
+    let link = links.get(member.profile.id);
+    match link.filter(|link| !link.is_silence_outdated(cx)) {
         Some(link) if link.is_bypassed || link.loses_large_packets() => None,
         Some(link) => Some(late.max(link.delay(cx.now))),
         None => Some(late),

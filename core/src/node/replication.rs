@@ -68,6 +68,33 @@ impl Node {
         }
     }
 
+    /// Handles a member's declaration that it is ailing.
+    #[cold]
+    fn on_ailing(&mut self, declaration: &Payload<'_>) {
+        let &Payload::Ailing { from, millis, .. } = declaration else {
+            return;
+        };
+        let Self { cx, members, .. } = self;
+        let Some(member) = members.named(from).filter(|_| cx.batches) else {
+            return;
+        };
+        let (peer, is_new) = (member.profile.id, !cx.is_ailing(member.profile.addr));
+        members.on_ailing(from, Duration::from_millis(millis.into()), cx);
+        self.broadcast.on_ailing(peer, members, cx);
+
+        // An ailing sender is slow to bypass a forwarder, and nothing repairs a declaration. In a small cluster, a few
+        // unexplained late peers and a few failures already look like a full link, so healthy neighbours pass it on.
+        if is_new && members.table().live() <= SMALL_CLUSTER && !cx.is_ailing(cx.addr) {
+            let is_healthy = |slot| {
+                let record = members.get(slot);
+                record.is_some_and(|it| !cx.is_ailing(it.profile.addr))
+            };
+            for peer in self.broadcast.neighbours(is_healthy, members, cx) {
+                self.broadcast.send_once(&peer, declaration, cx);
+            }
+        }
+    }
+
     /// Handles a warning. A member in another region has other links, so its warning counts only if it is of this node's.
     /// The link between the two is then the full one.
     #[cold]
@@ -195,14 +222,7 @@ impl Node {
                     .on_linked_message(&message, kind, ack_to, members, links, cx);
             }
             Some(warning @ Payload::LagWarning { .. }) => self.on_lag_warning(&warning),
-            Some(Payload::Ailing { from, millis, .. }) => {
-                if cx.batches
-                    && let Some(peer) = members.named(from).map(|it| it.profile.id)
-                {
-                    members.on_ailing(from, Duration::from_millis(millis.into()), cx);
-                    self.broadcast.on_ailing(peer, members, cx);
-                }
-            }
+            Some(declaration @ Payload::Ailing { .. }) => self.on_ailing(&declaration),
             Some(Payload::Receipt(id)) => self.direct.on_result(id, Ok(()), cx),
             Some(Payload::Refusal { from, id, why }) => self.direct.on_refusal(from, id, why, cx),
             Some(Payload::Inquiry { from, id }) => {

@@ -118,7 +118,10 @@ impl Detector {
         if is_first {
             probe.remember_first_ping(member, cx);
         }
-        probe.repeat_ping(member, cx);
+        // A queue delays the first ping and does not lose it. Copies would only follow it there, so the probe just waits.
+        if !cx.expects_queue(site) {
+            probe.repeat_ping(member, cx);
+        }
         probe.repeats += 1;
         probe.has_timed_out = true;
         let wait = members.overdue_time(cx) + members.lag(probe.slot, cx) / 2;

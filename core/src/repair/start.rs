@@ -110,12 +110,23 @@ impl RepairHandler<'_> {
 
     /// Asks a peer for a summary. Within a site that does not wait for the budget, because it costs less than the floor.
     fn ask(&mut self, topic: Topic, peer: Option<Peer>) {
-        let Some(peer) = peer.filter(|it| !self.cx.is_behind_queue(Place::of_link(it))) else {
+        let Some(peer) = peer else {
             return;
         };
-        if Site::at(peer.position) == self.cx.site {
+        let is_near = Site::at(peer.position) == self.cx.site;
+        // On the small side of a partition every site seems silent, and polls keep its budget low. The few members that
+        // answer are then the only source of accepted work.
+        let is_last_resort = !is_near && self.repair.contacts.doubts_site(self.cx);
+        if !is_last_resort && self.cx.is_behind_queue(Place::of_link(&peer)) {
+            return;
+        }
+        let priority = match is_last_resort {
+            true => Priority::Retry,
+            false => Priority::Evidence,
+        };
+        if is_near {
             self.cx.spend(self.cx.site, COST_OF_REPAIR);
-        } else if !self.pay(&peer, Priority::Evidence) {
+        } else if !self.pay(&peer, priority) {
             return;
         }
         self.repair.on_attempt(topic, self.cx);

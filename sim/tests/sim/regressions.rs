@@ -36,6 +36,8 @@ macro_rules! scenarios_hold {
 scenarios_hold! {
     no_copy_is_left_to_a_repair_that_is_turned_off: "750934-spare-copy-without-checksums",
     searches_do_not_starve_repair: "187-searches-starve-repair",
+    distant_members_hold_up_no_reminder: "reminders-beside-distant-members",
+    a_small_side_repairs_across_regions: "small-side-across-regions",
     one_slow_peer_does_not_keep_a_search_from_its_relays: "407845-slow-peer-starves-a-search",
     a_cut_just_before_a_pause_counts_towards_it: "401367-pause-after-a-cut",
     a_suspect_learns_of_its_suspicion_in_time: "401644-never-told",

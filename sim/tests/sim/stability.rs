@@ -256,29 +256,43 @@ fn the_first_events_across_a_partial_partition_between_tagged_sites_take_five_se
     }
 }
 
-/// Probes are half of this load, and the link carries about twice as much.
-fn nearly_idle_link_recovers(link: &str) {
+/// Probes are half of this load, which takes about 9 kB/s of the link.
+fn nearly_idle_link_recovers(link: &str, cut: &str, within: u64) {
+    let (work_ends, run_ends) = (38 + within, 39 + within);
     let text = format!(
-        "lasts = '48s'
+        "lasts = '{run_ends}s'
         cluster = {{ nodes = 100, joined = true, region_tags = false }}
         network.regions = {{ nodes = [50, 50], distances = [['1ms', '10ms'], ['10ms', '1ms']] }}
-        work = [{{ from = '10s', until = '47s', every = '333ms', event.payload = 100 }}]
+        work = [{{ from = '10s', until = '{work_ends}s', every = '333ms', event.payload = 100 }}]
         fault = [
-            {{ for = '48s', link = {{ side = '0..50', {link}, bytes_per_second = 18000 }} }},
-            {{ at = '25s', for = '1s', partition.side = '0..50' }},
+            {{ for = '{run_ends}s', link = {{ side = '0..50', {link} }} }},
+            {{ at = '25s', for = '{cut}', partition.side = '0..50' }},
         ]
-        expect = {{ back_to_normal_within = '10s', taken_for_failed = 0 }}"
+        expect = {{ back_to_normal_within = '{within}s', taken_for_failed = 0 }}"
     );
     holds_in_seeds(&text, 4);
 }
 
-/// This does not prove the guarantee: about one further seed in ten fails, and so do all with a long queue.
 #[test]
 fn a_nearly_idle_link_between_untagged_sites_recovers_with_half_to_spare() {
-    nearly_idle_link_recovers("queue = 8000");
+    nearly_idle_link_recovers("bytes_per_second = 18000, queue = 8000", "1s", 10);
+    nearly_idle_link_recovers("bytes_per_second = 18000, queue = 8000", "2s", 10);
+}
+
+#[test]
+fn a_long_queue_between_nearly_idle_untagged_sites_drains_with_half_to_spare() {
+    nearly_idle_link_recovers("bytes_per_second = 18000, queue = 18000", "1s", 10);
 }
 
 #[test]
 fn a_nearly_idle_policer_between_untagged_sites_recovers_with_half_to_spare() {
-    nearly_idle_link_recovers("queue = 8000, policer = true");
+    let policer = "bytes_per_second = 18000, queue = 8000, policer = true";
+    nearly_idle_link_recovers(policer, "1s", 10);
+}
+
+/// The first time that the nodes hold back does not always suffice here.
+#[test]
+fn a_policer_with_less_than_half_to_spare_does_not_stay_full() {
+    let policer = "bytes_per_second = 16000, queue = 8000, policer = true";
+    nearly_idle_link_recovers(policer, "2s", 20);
 }

@@ -39,6 +39,16 @@ impl Link {
             && cx.now.since(self.last_sent) >= cx.params.probe_interval * 2
     }
 
+    /// Returns `true` if a link has stopped polling for a reason that says nothing about its peer: it has no item left, or
+    /// late acks have emptied the budget.
+    ///
+    /// A brief cut leaves many such links. If their peers still counted as silent, a later broadcast would send a copy to
+    /// each of them, and fill the link again.
+    #[inline]
+    pub(in crate::broadcast) fn is_silence_outdated(&self, cx: &Cx) -> bool {
+        self.is_starved(cx) && (self.queue.is_empty() || cx.expects_queue(self.site()))
+    }
+
     /// Returns the priority with which the next packet has to be paid for, or `None` if it is free.
     #[inline]
     pub(super) fn priority(&self, cx: &Cx) -> Option<Priority> {
@@ -48,13 +58,13 @@ impl Link {
             true => Priority::Evidence,
             false => Priority::Retry,
         };
-        if !self.is_silent() {
-            let is_free = !self.is_guess(next) || self.is_trusted_with(next, cx);
-            return (!is_free).then(retry);
+        if !self.is_silent() && (!self.is_guess(next) || self.is_trusted_with(next, cx)) {
+            return None;
         }
-        // A peer that is silent too when it is to replace a forwarder is probably behind the same fault. Such a guess must
-        // not hold up the accepted work behind it, though.
-        match self.is_failing() || self.queue.iter().all(|item| item.is_guess) {
+        // A peer that is silent too when it is to replace a forwarder is probably behind the same fault, and a late one probably has
+        // the payload. Such a guess must not hold up the accepted work behind it, though.
+        let is_sick = self.is_silent() || !cx.peer_delay(self.peer.dest.addr).is_zero();
+        match self.is_failing() || is_sick && self.queue.iter().all(|item| item.is_guess) {
             true => Some(Priority::Failing),
             false => Some(retry()),
         }
@@ -65,11 +75,12 @@ impl Link {
     /// Sick members can keep the budget empty, and a small side of a partition has to poll nearly all members to find its own.
     /// So a poll is free on a link within the site that has been neither late nor lossy, and so is the small guess that follows
     /// its ack. Their acks would bring a refund anyway, and a timeout or a late ack ends this. So does a
-    /// queue towards other members, because without tags this peer may be behind it too.
+    /// queue towards other members, because without tags this peer may be behind it too. A query goes on even then, because
+    /// repair does not cover it, and a few distant members can keep the budget congested until it ends.
     fn is_trusted_with(&self, next: &Item, cx: &Cx) -> bool {
         self.site() == cx.site
             && !cx.can_spare(self.site(), next.size)
-            && !cx.is_congested(self.site())
+            && (!cx.is_congested(self.site()) || next.is_query())
             && !self.has_timed_out_lately(cx)
             && !cx.is_behind_queue(Place::of_link(&self.peer))
             && (next.size <= SMALL_PACKET || self.must_poll(cx))

@@ -49,9 +49,8 @@ impl Link {
     /// Returns the timeout without a backoff. It exceeds the round trip by at least `margin`.
     fn timeout(&self, margin: Duration, cx: &Cx) -> Duration {
         // The link's own estimate (RFC 6298) follows a sudden queue only after many acks. The delay
-        // of the peer or its site, and the backoff of a relay, therefore set a lower bound. That of an outage
-        // does not, or the members behind a dead forwarder would wait for the delay of others.
-        let delay = cx.own_delay(Place::of_link(&self.peer));
+        // of the peer or its site, and the backoff of a relay, therefore set a lower bound.
+        let delay = cx.delay_of_link(Place::of_link(&self.peer));
         let estimate = self.round_trip.timeout(margin);
         estimate.max(delay).max(cx.relay_backoff())
     }

@@ -41,9 +41,6 @@ pub(crate) const POLLS_PER_ANSWER: usize = 2;
 /// The same for a first transmission on a lossy link, whose losses also need a bypass now and then.
 pub(crate) const POLLS_PER_DELIVERY: usize = 4;
 
-/// Probe intervals between two pings of late peers.
-const TEST_PROBES: u32 = 2;
-
 /// The least by which a guess towards another site is dearer. Each direction of the link between two sites carries the
 /// guesses of one, and the answers to those of the other.
 const MIN_WEIGHT: usize = 2;
@@ -102,8 +99,6 @@ struct Budget {
     /// drained.
     withheld: Duration,
     silence: Silence,
-    /// When the next late peer may be pinged.
-    next_test: Instant,
     /// How many times each byte counts; `None` until the sizes of the sites have been compared.
     weight: Option<usize>,
 }
@@ -138,7 +133,6 @@ impl Budgets {
                 bucket: TokenBucket::default(),
                 withheld: Duration::ZERO,
                 silence: Silence::None,
-                next_test: Instant::ZERO,
                 weight: None,
             });
             self.0.len() - 1
@@ -173,7 +167,7 @@ impl Cx {
         cost <= spare && self.budgets.get(site).is_none_or(is_left)
     }
 
-    /// Returns `true` from when a late ack, a first loss or silence has emptied a budget until that has recovered.
+    /// Returns `true` from when a late ack, a loss or silence has emptied a budget until that has recovered.
     #[inline]
     pub(crate) fn is_congested(&self, site: Site) -> bool {
         let is_withheld = |budget: &Budget| !budget.withheld.is_zero();
@@ -251,15 +245,12 @@ impl Cx {
     /// Rewards an ack that has met no queue with the cost of some `polls`.
     #[inline]
     pub(crate) fn earn(&mut self, site: Site, polls: usize) {
-        // Without tags, the members on this side of a long queue keep answering promptly, and would pay for guesses that
-        // keep it full. Sick members must not stop the earnings, though, or their retries would keep the budget congested.
-        let has_queue = || self.is_congested(site) && self.has_lagging_part();
-        if self.budgets.get(site).is_some() && !has_queue() {
+        if self.budgets.get(site).is_some() {
             self.credit(site, self.price(site, polls * PACKET_COST));
         }
     }
 
-    /// Empties a budget because of a late ack or a first loss. The path may be full, and every guess would keep it so.
+    /// Empties a budget because of a late ack or a loss. The path may be full, and every guess would keep it so.
     #[cold]
     pub(super) fn on_queue_ahead(&mut self, site: Site) {
         // One late peer may only have paused, so it leaves enough for the first retries to the
@@ -271,31 +262,13 @@ impl Cx {
         self.budgets.get_or_insert(site).withhold(whole, self.now);
     }
 
-    /// Returns `true` if a peer that has just become late may be pinged again.
-    ///
-    /// Its answer can show that there is no queue, so this does not depend on the budget. Behind a full link every peer is
-    /// late, though, and a ping for each would keep that link full.
-    #[cold]
-    pub(super) fn try_to_test_queue(&mut self, site: Site) -> bool {
-        let next = self.now + self.params.probe_interval * TEST_PROBES;
-        let budget = self.budgets.get_or_insert(site);
-        let is_due = budget.next_test <= self.now;
-        if is_due {
-            budget.next_test = next;
-        }
-        is_due
-    }
-
     /// Gives back what late acks have taken from a budget, because a late peer answers promptly
     /// again.
     ///
     /// The queue has drained, or was only that peer's pause.
     #[cold]
     pub(super) fn on_queue_drained(&mut self, site: Site) {
-        let budget = self.budgets.get_or_insert(site);
-        // The late acks that end a pause of several peers can follow this answer, and then need a test of their own.
-        budget.next_test = Instant::ZERO;
-        let withheld = core::mem::take(&mut budget.withheld);
+        let withheld = core::mem::take(&mut self.budgets.get_or_insert(site).withheld);
         self.credit(site, withheld);
     }
 

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::Config;
-use crate::context::delay::{Place, Seen};
 
 const SITE: Site = Site(1);
 
@@ -87,18 +86,14 @@ fn a_queue_stops_guesses_until_it_has_drained() {
 }
 
 #[test]
-fn prompt_answers_end_a_congestion_unless_two_members_of_the_site_lag() {
-    let is_congested = |(lagging, answers): (u8, usize)| {
+fn prompt_answers_end_a_congestion() {
+    let is_congested = |answers| {
         let mut cx = Cx::alone(Config::lan());
-        for host in 1..=lagging {
-            let member = Place::untagged(core::net::SocketAddr::from(([10, 0, 0, host], 7946)));
-            cx.on_round_trip(member, Duration::from_secs(1), Seen::Nothing);
-        }
+        cx.on_queue_ahead(cx.site);
         (0..answers).for_each(|_| cx.earn(cx.site, POLLS_PER_ANSWER));
         cx.is_congested(cx.site)
     };
-    let cases = [(1, 9), (1, 11), (2, 100)];
-    assert_eq!(cases.map(is_congested), [true, false, true]);
+    assert_eq!([9, 11].map(is_congested), [true, false]);
 }
 
 #[test]
@@ -170,17 +165,6 @@ fn a_budget_can_spare_what_leaves_half_of_it() {
     assert!(!cx.is_short_of_budget());
     cx.spend(SITE, 1_001);
     assert!(cx.is_short_of_budget());
-}
-
-#[test]
-fn one_late_peer_is_pinged_in_every_two_probe_intervals_whatever_the_budget() {
-    let mut cx = context();
-    cx.spend(SITE, 10 * CAPACITY);
-    let is_sent_after = [0, 1_999, 1].map(|millis| {
-        cx.now = cx.now + Duration::from_millis(millis);
-        cx.try_to_test_queue(SITE)
-    });
-    assert_eq!(is_sent_after, [true, false, true]);
 }
 
 #[test]

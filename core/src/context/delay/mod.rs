@@ -35,6 +35,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::ailing::Ailing;
 use self::allowance::SharedDelay;
+use self::losses::Losses;
 pub(crate) use self::network::MAX_SICK_MEMBERS;
 use self::pings::TimedPings;
 use self::records::Records;
@@ -132,8 +133,7 @@ pub(crate) struct Delays {
     ailing: Ailing,
     /// When an ack last arrived in time.
     prompt_at: Instant,
-    /// When the latest lost packet ceases to count.
-    lossy_until: Instant,
+    losses: Losses,
     relays: SharedDelay,
     pub(crate) pings: TimedPings,
     /// The sender and the number of the last warning that this node has passed on.
@@ -192,8 +192,9 @@ impl Cx {
         // A pause and a queue cause the same late ack. Another ping tells them apart, so that a pause does not leave the
         // peer's timeouts long. After a short delay that ping waits for the budget, or it would double the probes on a thin link.
         let is_news = has_emptied || !was_lagging && !self.peer_lag(from.addr).is_zero();
-        let is_tested =
-            is_news && round_trip >= interval && self.try_to_test_queue(Site(from.region));
+        // Behind a full link every peer is late, so only the first is pinged.
+        let shared = self.delays.records.of_part_of_site(from.region, self.now);
+        let is_tested = is_news && round_trip >= interval && shared.is_zero();
         if is_news && !is_tested {
             self.delays.records.on_untested(from.addr);
             if is_late {

@@ -49,6 +49,24 @@ impl Cx {
         }
     }
 
+    /// Returns `true` if the budget of a site is congested, and some acks have been late. A missing answer is then probably
+    /// waiting in a queue.
+    pub(crate) fn expects_queue(&self, site: Site) -> bool {
+        self.has_late_peers() && self.is_congested(site)
+    }
+
+    /// Returns how long a link allows for queues.
+    ///
+    /// The delay of other members counts only while the budget is congested, and a retry would have to wait for it anyway. An
+    /// outage lasts longer, and the members behind a dead forwarder must not wait throughout that.
+    pub(crate) fn delay_of_link(&self, to: Place) -> Duration {
+        let own = self.own_delay(to);
+        match self.expects_queue(Site(to.region)) {
+            true => own.max(self.delays.records.of_part_of_site(to.region, self.now)),
+            false => own,
+        }
+    }
+
     /// Returns a peer that lags and has had no second ping, once the budget has recovered from its late ack.
     #[inline]
     pub(crate) fn take_peer_to_test(&mut self) -> Option<SocketAddr> {

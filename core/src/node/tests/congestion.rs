@@ -10,6 +10,28 @@ use crate::member::UNTAGGED;
 use crate::wire::message::Payload;
 
 #[test]
+fn a_declaration_that_reaches_one_node_passes_along_the_ring_only_in_a_small_cluster() {
+    let informed = [32, 33].map(|size| {
+        let mut cluster = Cluster::joined(size, Config::lan());
+        cluster.run(2 * SECOND);
+        let (sender, node) = (name(0), &mut cluster.nodes[0]);
+        let declaration = Payload::Ailing {
+            from: (&sender).into(),
+            millis: 100,
+            seq: 1,
+        };
+        let receiver = node.members.named((&name(20)).into()).unwrap();
+        let (receiver, ailing) = (Peer::member(&receiver.profile, &node.cx), node.cx.addr);
+        node.cx.advance(cluster.now);
+        node.broadcast.send(&receiver, &declaration, &mut node.cx);
+        cluster.run(2 * SECOND);
+        let nodes = cluster.nodes.iter();
+        nodes.filter(|node| node.cx.is_ailing(ailing)).count()
+    });
+    assert_eq!(informed, [31, 1]);
+}
+
+#[test]
 fn a_warning_that_reaches_one_node_passes_along_the_ring_and_then_ends() {
     let mut cluster = cluster();
     stop_probes(&mut cluster);

@@ -91,13 +91,30 @@ fn an_ailing_child_hands_its_range_back_until_it_has_recovered() {
     assert!((1..SIZE).all(|at| cluster.has_numbered(at, 2)));
 }
 
-#[test]
-fn a_suspect_between_two_late_members_does_not_leave_them_the_range() {
+/// Returns a cluster in which two members have answered node 0 late, and so have emptied its budget.
+fn with_late_children() -> Cluster {
     let mut cluster = Cluster::joined(SIZE, Config::lan());
     for late in [1, 3] {
         cluster.give_ack(0, late, 2 * SECOND);
         cluster.give_ack(0, SIZE - 1, Duration::ZERO);
     }
+    cluster
+}
+
+#[test]
+fn a_late_member_keeps_its_range_while_the_budget_is_congested() {
+    let mut cluster = with_late_children();
+    cluster.down.extend([1]);
+    cluster.send(0, "0");
+    cluster.run(AT_ONCE);
+    assert!(!cluster.has_numbered(2, 1) && cluster.has_numbered(SIZE - 1, 1));
+}
+
+#[test]
+fn a_suspect_between_two_late_members_does_not_leave_them_the_range() {
+    let mut cluster = with_late_children();
+    let cx = &mut cluster.nodes[0].cx;
+    cx.refund(cx.site, 10_000);
     cluster.give_suspicion(0, 2);
     cluster.down.extend([1, 3]);
     cluster.send(0, "0");

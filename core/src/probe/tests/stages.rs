@@ -42,6 +42,20 @@ fn a_large_cluster_probes_half_as_often_while_a_queue_has_emptied_the_budget() {
 }
 
 #[test]
+fn a_probe_waits_without_repeating_its_ping_if_another_member_has_shown_a_queue() {
+    let repeats = [false, true].map(|has_queue| {
+        let mut node = Prober::among(40);
+        let (_, probed) = node.probe();
+        if has_queue {
+            node.ack_late(probed % 39 + 1, 600);
+        }
+        assert_ne!(node.time_out(true), Step::AskHelpers);
+        node.pings().len()
+    });
+    assert_eq!(repeats, [1, 0]);
+}
+
+#[test]
 fn a_peer_that_was_briefly_late_is_pinged_again_when_the_budget_has_recovered() {
     let mut node = Prober::among(2);
     node.ack_late(1, 600);

@@ -1,5 +1,6 @@
 //! Tests of one link, without a network.
 
+mod congestion;
 mod earnings;
 
 use core::net::SocketAddr;
@@ -58,6 +59,21 @@ fn show_queue(link: &Link, cx: &mut Cx) {
     other.dest.addr = SocketAddr::from(([10, 0, 0, 99], 7946));
     cx.site = link.site();
     cx.on_queue(Place::of_link(&other), Duration::from_secs(1));
+}
+
+fn query() -> Payload<'static> {
+    Payload::Query(Query {
+        ltime: LamportTime::new(1),
+        id: 1,
+        source: SocketAddr::from(([10, 0, 0, 1], 7946)),
+        source_name: "requester".into(),
+        filters: Filters::Native(&[]),
+        flags: QueryFlags::ACK,
+        relay_factor: 0,
+        timeout: Duration::from_secs(15),
+        name: "load",
+        payload: b"",
+    })
 }
 
 fn empty_budget(link: &Link, cx: &mut Cx) {
@@ -252,19 +268,7 @@ fn a_copy_for_another_site_is_left_to_repair_after_a_poll_unless_it_is_a_query()
         from: "peer".into(),
         changes: &[],
     };
-    let query = Payload::Query(Query {
-        ltime: LamportTime::new(1),
-        id: 1,
-        source: SocketAddr::from(([10, 0, 0, 1], 7946)),
-        source_name: "requester".into(),
-        filters: Filters::Native(&[]),
-        flags: QueryFlags::ACK,
-        relay_factor: 0,
-        timeout: Duration::from_secs(15),
-        name: "load",
-        payload: b"",
-    });
-    assert_eq!([keys, query].map(copies_left), [0, 1]);
+    assert_eq!([keys, query()].map(copies_left), [0, 1]);
 }
 
 #[test]

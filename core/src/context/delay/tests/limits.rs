@@ -109,21 +109,60 @@ fn a_full_link_lengthens_the_waits_that_depend_on_no_single_peer() {
 }
 
 #[test]
-fn only_the_first_loss_empties_the_budget_and_only_that_of_a_small_packet_within_the_site() {
-    let mut cx = after(&[]);
-    cx.site = Site(0);
-    for (region, was_large) in [(1, false), (0, true)] {
-        let mut cx = cx.clone();
+fn only_the_loss_of_a_small_packet_within_the_site_empties_the_budget() {
+    let is_emptied = [(0, false), (1, false), (0, true)].map(|(region, was_large)| {
+        let mut cx = after(&[]);
+        cx.site = Site(0);
         cx.on_lost_packet(place(region, 1), was_large);
-        assert!(cx.has_lost_packets() && !cx.is_short_of_budget());
-    }
+        assert!(cx.has_lost_packets());
+        cx.is_short_of_budget()
+    });
+    assert_eq!(is_emptied, [true, false, false]);
+}
 
-    let is_congested = [0, 20_000, 20_000, 30_000].map(|time| {
-        wait(time, &mut cx);
+/// Loses a packet in each of these seconds, and returns those in which that has emptied the budget.
+fn holds(seconds: impl Iterator<Item = u64>, mut cx: Cx) -> Vec<u64> {
+    let start = cx.now;
+    cx.site = Site(0);
+    let empties = |second: &u64| {
+        cx.now = start + Duration::from_secs(*second);
+        cx.on_queue_drained(cx.site);
         cx.on_lost_packet(place(0, 1), false);
         cx.is_congested(cx.site)
+    };
+    seconds.filter(empties).collect()
+}
+
+#[test]
+fn losses_empty_the_budget_at_doubling_intervals_until_they_end() {
+    let seconds = (0..50).chain(79..90);
+    assert_eq!(holds(seconds, after(&[])), [0, 5, 10, 20, 40, 79, 84, 89]);
+}
+
+#[test]
+fn heavy_loss_empties_the_budget_only_once() {
+    let mut cx = after(&[]);
+    for host in 1..5 {
+        cx.on_round_trip(place(0, host), PROMPT, Seen::Timeout);
+    }
+    assert_eq!(holds(0..50, cx), [0]);
+}
+
+#[test]
+fn a_link_allows_for_the_delay_of_other_members_only_while_the_budget_is_congested() {
+    let near = place(0, 9);
+    let mut cx = after(&[
+        (place(0, 1), LATE),
+        (near, PROMPT),
+        (place(0, 2), LATE),
+        (near, PROMPT),
+    ]);
+    let delays = [0, 8_000].map(|time| {
+        wait(time, &mut cx);
+        assert!(!cx.delays.records.of_part_of_site(0, cx.now).is_zero());
+        cx.delay_of_link(place(0, 3))
     });
-    assert_eq!(is_congested, [true, false, false, true]);
+    assert_eq!(delays, [LATE * 2, Duration::ZERO]);
 }
 
 #[test]
