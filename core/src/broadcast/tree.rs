@@ -177,8 +177,8 @@ pub(super) fn hands_back(sector: Sector, links: &Links, cx: &Cx) -> bool {
 
 /// Returns true if only this node seems unable to reach one of its children in a sector.
 ///
-/// The link has then been silent for the lifetime of an item, and the child is still no suspect.
-/// One that is dead or paused would be by now, so other members probably reach it.
+/// The link may have been silent for the lifetime of an item, although the child is no suspect. One that is dead or paused would
+/// be by now, so other members probably reach it. Or this node has been cut off itself, and has no budget left to poll the child.
 pub(super) fn misses_child(sector: Sector, ring: RingView<'_>, links: &Links, cx: &Cx) -> bool {
     let is_cut = |link: &Link| link.is_cut(cx);
     let is_missed = |(members, _): &(Range<usize>, u64)| {

@@ -217,6 +217,12 @@ impl Events {
         }
     }
 
+    /// Returns `true` if the news of this node's first join may still be spreading.
+    pub(crate) fn has_just_joined(&self, cx: &Cx) -> bool {
+        let is_recent = |at| cx.now.since(at) < cx.params.probe_interval * GAP_TIMEOUT_PROBES;
+        self.dialled_at.max(self.joined_at).is_some_and(is_recent)
+    }
+
     /// Applies a delta of the gossiped events, and reports those that are too old to be delivered.
     pub(crate) fn apply_gossiped(&mut self, delta: &[u8], cx: &mut Cx) {
         // Repair brings the events from before the join soon after it. An event with an earlier time that

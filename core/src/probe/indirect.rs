@@ -92,6 +92,7 @@ impl Detector {
             && let Some(member) = members.get(probe.slot).map(|record| &record.profile)
             && cx.params.stream_ping
             && member.versions.protocol_max >= STREAM_PING_SINCE
+            && !witnesses::is_behind_congested_link(member, cx)
         {
             probe.stream = Some(streams.ping(probe.seq, member, cx));
         }

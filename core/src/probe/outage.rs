@@ -60,6 +60,12 @@ impl Detector {
         self.census.take_if(|census| census.is_refuted_by(slot));
     }
 
+    /// Returns `true` while a census goes on, or most members are suspects.
+    pub(crate) fn may_be_in_minority(&self, members: &Members) -> bool {
+        let table = members.table();
+        self.census.is_some() || table.count(State::Suspect) > table.count(State::Alive)
+    }
+
     /// Returns how much of the cluster this node seems to reach.
     pub(crate) fn side(&self, members: &Members, cx: &Cx) -> Side {
         if let Some(side) = self.census.as_ref().and_then(|census| census.side(cx)) {

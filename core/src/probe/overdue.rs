@@ -95,8 +95,9 @@ impl Detector {
             if !record.state().is_live() || record.incarnation != overdue.incarnation {
                 continue;
             }
+            let site = Site::at(record.profile.position);
             if overdue.pings >= PINGS {
-                if Site::at(record.profile.position) != cx.site {
+                if site != cx.site {
                     self.begin_census(members, cx);
                 }
                 return Some(Silent {
@@ -105,7 +106,10 @@ impl Detector {
                     overdue_for: self.credit_for(members.overdue_time(cx), members),
                 });
             }
-            cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));
+            // Copies would only follow each other into a queue. One is sent, in time for an ack that is very late.
+            if !cx.expects_queue(site) || overdue.pings == PINGS / 2 {
+                cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));
+            }
             overdue.pings += 1;
             overdue.next = cx.now + overdue.spacing;
             self.overdue.push(overdue);

@@ -20,11 +20,17 @@ const NEIGHBOURS: usize = 2;
 
 /// Returns the helpers for a probe of the member in `probed`.
 pub(super) fn choose(key: u64, probed: Slot, members: &Members, cx: &Cx) -> Vec<Arc<Profile>> {
-    let mut chosen = at_random(key, probed, members, cx, |_| true);
-    let Some(position) = members.get(probed).map(|record| record.profile.position) else {
-        return chosen;
+    let Some(member) = members.get(probed).map(|record| &record.profile) else {
+        return Vec::new();
     };
-    let site = Site::at(position);
+    if is_behind_congested_link(member, cx) {
+        // One nack shows that this node's own network works, and one ack that another path does.
+        let is_near = |helper: &Profile| Site::at(helper.position) == cx.site;
+        let near = at_random(key, probed, members, cx, is_near);
+        return near.into_iter().take(1).collect();
+    }
+    let mut chosen = at_random(key, probed, members, cx, |_| true);
+    let site = Site::at(member.position);
     let is_in_site = |helper: &Profile| Site::at(helper.position) == site;
     if site != cx.site {
         if !chosen.iter().any(|helper| is_in_site(helper))
@@ -32,17 +38,32 @@ pub(super) fn choose(key: u64, probed: Slot, members: &Members, cx: &Cx) -> Vec<
         {
             chosen[0] = Arc::clone(witness);
         }
-    } else if cx.tree && cx.params.lifeguard.probe && members.table().live() <= SMALL_CLUSTER {
+    } else if cx.tree && cx.params.lifeguard.probe && may_hide_link(members, cx) {
         // Without tags, similar addresses are the only sign of a shared link. One helper stays random, because it may
         // have a path to the member where this node has none to that subnet.
         let count = chosen.len();
-        let mut witnesses = nearest(probed, position, members, cx);
-        witnesses.truncate(NEIGHBOURS.min(count.saturating_sub(1)));
+        let mut witnesses = nearest(probed, member.position, members, cx);
+        witnesses.truncate(count.saturating_sub(1));
         chosen.retain(|helper| witnesses.iter().all(|it| it.id != helper.id));
         chosen.splice(..0, witnesses);
         chosen.truncate(count);
     }
     chosen
+}
+
+/// Returns `true` if a member is in another site, whose link may be full or down. It then becomes [overdue](super::overdue)
+/// whatever helpers say, and their packets would add to those of all other nodes.
+///
+/// A legacy member is an exception, because no search would find out that only streams reach it.
+pub(super) fn is_behind_congested_link(member: &Profile, cx: &Cx) -> bool {
+    let site = Site::at(member.position);
+    site != cx.site && cx.is_congested(site) && cx.tree && member.tree && cx.params.lifeguard.probe
+}
+
+/// Returns `true` if a part of this node's site may be behind a link. In a large cluster on one network, silent neighbours are
+/// more likely a rack that has lost power, whose detection must not wait.
+fn may_hide_link(members: &Members, cx: &Cx) -> bool {
+    members.table().live() <= SMALL_CLUSTER || cx.is_spread_out()
 }
 
 /// Picks random members as helpers, and prefers those that answer promptly.
@@ -63,12 +84,16 @@ pub(super) fn at_random(
         .collect()
 }
 
-/// Returns the possible helpers that answer promptly, by their distance from a `position` on the ring.
+/// Returns the possible helpers that answer promptly and are nearest to a `position` on the ring, the nearest first.
 fn nearest(probed: Slot, position: u64, members: &Members, cx: &Cx) -> Vec<Arc<Profile>> {
+    let mut nearest = Vec::new();
     let others = candidates(0..members.table().slots(), probed, members, cx);
-    let mut prompt = Vec::from_iter(others.filter(|helper| is_prompt(helper, cx)).cloned());
-    prompt.sort_by_key(|helper| helper.position.abs_diff(position));
-    prompt
+    for helper in others.filter(|helper| is_prompt(helper, cx)) {
+        nearest.push(helper);
+        nearest.sort_by_key(|helper| helper.position.abs_diff(position));
+        nearest.truncate(NEIGHBOURS);
+    }
+    nearest.into_iter().cloned().collect()
 }
 
 /// Returns the unsuspected members in these slots, other than this node and the probed one.

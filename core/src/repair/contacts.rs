@@ -44,16 +44,25 @@ impl Contacts {
     /// Returns `true` if a member of this node's site has lately left a request unanswered.
     ///
     /// The answers of other members do not end that, because the few that are left may all lack the same data.
-    pub(super) fn doubts_site(&self, cx: &Cx) -> bool {
+    fn misses_answer(&self, cx: &Cx) -> bool {
         let memory = cx.params.probe_interval * DOUBT_PROBES;
         self.unanswered.is_some_and(|(_, at)| cx.now < at + memory)
     }
 }
 
 impl RepairHandler<'_> {
+    /// Returns `true` if this node cannot rely on its own site for what it lacks.
+    ///
+    /// In a minority, the few members that are left may answer and all lack the same data. Those whose turn it is to fetch
+    /// that from another site are probably gone.
+    pub(super) fn doubts_site(&self) -> bool {
+        self.repair.contacts.misses_answer(self.cx)
+            || self.detector.may_be_in_minority(self.members)
+    }
+
     /// Notes that this node has asked a peer for a summary or for its gaps.
     pub(super) fn await_answer(&mut self, from: &Peer) {
-        if !self.repair.contacts.doubts_site(self.cx)
+        if !self.repair.contacts.misses_answer(self.cx)
             && let Some((slot, _)) = self.members.live_at(from.dest.addr)
             && !sites::is_far(slot, self.members, self.cx)
         {

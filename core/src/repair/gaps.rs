@@ -131,7 +131,7 @@ impl RepairHandler<'_> {
 
     /// Returns the sender of any gap, if this node's site has not answered. A later event has just come from that sender.
     fn sender_in_place_of_site(&mut self) -> Option<Peer> {
-        if !self.repair.contacts.doubts_site(self.cx) {
+        if !self.doubts_site() {
             return None;
         }
         let log = &self.events.log;

@@ -67,7 +67,7 @@ impl RepairHandler<'_> {
         if !self.needs_repair(topic) {
             return;
         }
-        let doubts_site = self.repair.contacts.doubts_site(self.cx);
+        let doubts_site = self.doubts_site();
         let may_ask = match round_trip {
             // On a full link, checksums differ because broadcasts are queued, and repairs would add to that.
             Some(it) if it > self.cx.params.probe_timeout => false,
@@ -116,7 +116,7 @@ impl RepairHandler<'_> {
         let is_near = Site::at(peer.position) == self.cx.site;
         // On the small side of a partition every site seems silent, and polls keep its budget low. The few members that
         // answer are then the only source of accepted work.
-        let is_last_resort = !is_near && self.repair.contacts.doubts_site(self.cx);
+        let is_last_resort = !is_near && self.doubts_site();
         if !is_last_resort && self.cx.is_behind_queue(Place::of_link(&peer)) {
             return;
         }

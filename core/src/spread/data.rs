@@ -163,9 +163,11 @@ impl Spreader<'_> {
         {
             if update.since == LamportTime::ZERO
                 && self.cx.is_running()
+                && self.events.has_just_joined(self.cx)
                 && sends_by_tree(self.members, self.cx)
             {
-                // Just after a join, the state would overtake the gossip that introduces its owner.
+                // The state would overtake the gossip that introduces its owner. Later on, this announcement could only
+                // revive a node that is cut off, at the peers that have forgotten it.
                 let own = self.members.own(self.cx);
                 self.send_to_all(&Payload::Tags(own.alive()));
             }

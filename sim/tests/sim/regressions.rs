@@ -38,6 +38,8 @@ scenarios_hold! {
     searches_do_not_starve_repair: "187-searches-starve-repair",
     distant_members_hold_up_no_reminder: "reminders-beside-distant-members",
     a_small_side_repairs_across_regions: "small-side-across-regions",
+    a_small_side_does_not_wait_for_its_own_region: "small-side-lacks-the-last-event",
+    a_deaf_node_is_not_revived_by_its_first_write: "758894-first-write-of-a-deaf-node",
     one_slow_peer_does_not_keep_a_search_from_its_relays: "407845-slow-peer-starves-a-search",
     a_cut_just_before_a_pause_counts_towards_it: "401367-pause-after-a-cut",
     a_suspect_learns_of_its_suspicion_in_time: "401644-never-told",

@@ -15,17 +15,22 @@ pub(super) fn holds_in_seeds(text: &str, seeds: u64) {
 const BUSY: &str = "every = '50ms', event.payload = 400";
 const NEARLY_IDLE: &str = "every = '333ms', event.payload = 100";
 
-/// Two sites of these `sizes` carry a `load`. Their `link` is cut for a second.
+/// Two sites of these `sizes` carry a `load`. Their `link` has a short queue, and is cut for a second.
 fn recovers_from_cut(sizes: [usize; 2], has_tags: bool, load: &str, link: &str) {
+    recovers_from_cut_of(1, sizes, has_tags, load, &format!("queue = 8000, {link}"));
+}
+
+fn recovers_from_cut_of(seconds: u32, sizes: [usize; 2], has_tags: bool, load: &str, link: &str) {
+    let (until, end) = (46 + seconds, 47 + seconds);
     let (nodes, first) = (sizes[0] + sizes[1], sizes[0]);
     let text = format!(
-        "lasts = '48s'
+        "lasts = '{end}s'
         cluster = {{ nodes = {nodes}, joined = true, region_tags = {has_tags} }}
         network.regions = {{ nodes = {sizes:?}, distances = [['1ms', '10ms'], ['10ms', '1ms']] }}
-        work = [{{ from = '10s', until = '47s', {load} }}]
+        work = [{{ from = '10s', until = '{until}s', {load} }}]
         fault = [
-            {{ for = '48s', link = {{ side = '0..{first}', queue = 8000, {link} }} }},
-            {{ at = '25s', for = '1s', partition.side = '0..{first}' }},
+            {{ for = '{end}s', link = {{ side = '0..{first}', {link} }} }},
+            {{ at = '25s', for = '{seconds}s', partition.side = '0..{first}' }},
         ]
         expect = {{ back_to_normal_within = '10s', taken_for_failed = 0 }}"
     );
@@ -51,6 +56,14 @@ fn failed_probes_do_not_keep_a_link_between_nearly_idle_sites_full() {
         recovers_from_cut([50, 50], true, NEARLY_IDLE, link);
     }
     recovers_from_cut([16, 54], true, NEARLY_IDLE, "bytes_per_second = 5400");
+}
+
+#[test]
+fn a_cut_that_outlasts_a_probe_leaves_no_long_queue_full() {
+    let link = "bytes_per_second = 10000, queue = 10000";
+    recovers_from_cut_of(5, [50, 50], true, NEARLY_IDLE, link);
+    let link = "bytes_per_second = 18000, queue = 18000";
+    recovers_from_cut_of(2, [50, 50], false, NEARLY_IDLE, link);
 }
 
 #[test]

@@ -39,6 +39,16 @@ impl Link {
             && cx.now.since(self.last_sent) >= cx.params.probe_interval * 2
     }
 
+    /// Returns `true` if the next packet waits for a budget that this node's own guesses have used up.
+    ///
+    /// A congested budget does not count. Other nodes are probably behind the same queue, and could do no better.
+    pub(super) fn lacks_budget_to_poll(&self, cx: &Cx) -> bool {
+        let is_unaffordable = |priority| !cx.can_afford(self.site(), priority);
+        self.in_flight.is_empty()
+            && self.priority(cx).is_some_and(is_unaffordable)
+            && !cx.is_congested(self.site())
+    }
+
     /// Returns `true` if a link has stopped polling for a reason that says nothing about its peer: it has no item left, or
     /// late acks have emptied the budget.
     ///
@@ -128,16 +138,13 @@ impl Link {
         if cx.sees_heavy_loss() {
             return false;
         }
-        let is_first_choice = self.queue.front().is_none_or(|item| !item.is_guess);
-        // A bypass into another site crosses the very link that has just lost a packet. Without tags, losses are the only sign
-        // of such a link. A bypass may then get no refund, and one that runs out of budget halfway would lose its range.
-        let is_risky =
-            self.site() != cx.site || cx.has_lost_packets() && !self.can_spare_bypass(cx);
-        // Updates of members do not wait, because they are rare and have a deadline.
-        if is_risky && !self.items().any(|item| item.has_range() && item.is_batch()) {
+        // A bypass into another site crosses the very link that has just lost a packet. Updates of members do not wait for
+        // that, because they are rare and have a deadline.
+        if self.site() != cx.site && !self.items().any(|item| item.has_range() && item.is_batch()) {
             return false;
         }
-        self.timeouts > 1 || !is_first_choice || cx.can_afford(self.site(), Priority::Speculative)
+        let is_first_choice = self.queue.front().is_none_or(|item| !item.is_guess);
+        self.timeouts > 1 || !is_first_choice || self.can_spare_bypass(cx)
     }
 
     /// Returns `true` if half of the budget would be left after a copy of everything that the peer has to forward.

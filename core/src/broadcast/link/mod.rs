@@ -419,9 +419,10 @@ impl Link {
         self.large_losses >= MAX_LARGE_LOSSES
     }
 
-    /// Returns `true` if the peer has answered nothing for the whole lifetime of an item.
+    /// Returns `true` if the peer has answered nothing for the whole lifetime of an item, or cannot even be polled.
     pub(super) fn is_cut(&self, cx: &Cx) -> bool {
-        self.is_silent() && self.response_time(cx.now) > cx.time_of_probes(LIFETIME_PROBES)
+        let has_lasted = || self.response_time(cx.now) > cx.time_of_probes(LIFETIME_PROBES);
+        self.is_silent() && (has_lasted() || self.lacks_budget_to_poll(cx))
     }
 
     /// Returns `true` if several large packets are in flight.

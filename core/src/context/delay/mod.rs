@@ -198,7 +198,7 @@ impl Cx {
         if is_news && !is_tested {
             self.delays.records.on_untested(from.addr);
             if is_late {
-                self.delays.records.to_test = Some(from.addr);
+                self.delays.records.to_test = Some((from.addr, Site(from.region)));
             }
         }
         is_tested

@@ -19,6 +19,9 @@ const OUTAGE_PROBES: u32 = 30;
 /// long to carry the backlog.
 const REUNION_PROBES: u32 = 120;
 
+/// The usual round trip from which the members of one site are probably in several places.
+const LONGEST_LOCAL_ROUND_TRIP: Duration = Duration::from_millis(10);
+
 /// The most members that are taken to be sick at once, each for a reason of its own. A large cluster allows for more suspects.
 pub(crate) const MAX_SICK_MEMBERS: usize = 4;
 
@@ -67,15 +70,20 @@ impl Cx {
         }
     }
 
-    /// Returns a peer that lags and has had no second ping, once the budget has recovered from its late ack.
+    /// Returns a peer that lags and has had no second ping, once the budget of its site has recovered from its late ack.
     #[inline]
     pub(crate) fn take_peer_to_test(&mut self) -> Option<SocketAddr> {
-        let peer = self.delays.records.to_test?;
-        if self.is_congested(self.site) {
+        let (peer, site) = self.delays.records.to_test?;
+        if self.is_congested(site) {
             return None;
         }
         self.delays.records.to_test = None;
         (!self.peer_lag(peer).is_zero()).then_some(peer)
+    }
+
+    /// Returns `true` if the round trips within this node's site are too long for a local network.
+    pub(crate) fn is_spread_out(&self) -> bool {
+        self.usual_round_trip_of(self.site.0) >= LONGEST_LOCAL_ROUND_TRIP
     }
 
     /// Records that many members are in trouble at once.

@@ -52,6 +52,22 @@ fn a_member_that_only_its_forwarder_cannot_reach_gets_events_from_the_parent() {
 }
 
 #[test]
+fn a_forwarder_without_budget_to_poll_a_child_leaves_that_to_the_parent() {
+    let mut cluster = Cluster::joined(SIZE, Config::lan());
+    cluster.sever(1..2, 2..3);
+    let cx = &mut cluster.nodes[1].cx;
+    cx.now = cluster.now;
+    cx.spend(cx.site, 10_000);
+    cluster.send(0, "0");
+    cluster.run(SECOND / 4);
+    let has_both = |cluster: &Cluster| cluster.has_numbered(2, 2);
+    cluster.send(0, "1");
+    assert!(!has_both(&cluster));
+    cluster.run(SECOND / 2);
+    assert!(has_both(&cluster));
+}
+
+#[test]
 fn a_child_that_declares_itself_ailing_loses_the_ranges_in_flight() {
     let mut cluster = Cluster::joined(SIZE, Config::lan());
     cluster.deaf.insert((0, 1));

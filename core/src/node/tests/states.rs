@@ -65,6 +65,21 @@ fn a_change_is_broadcast_at_once() {
 }
 
 #[test]
+fn the_first_write_of_a_newcomer_does_not_overtake_the_news_of_its_join() {
+    let mut cluster = Cluster::new(20, Config::lan());
+    for (newcomers, wait) in [(1..19, 30 * SECOND), (19..20, 20 * MS)] {
+        for n in newcomers {
+            let joined = cluster.nodes[n].join(&[addr(0)], cluster.now);
+            joined.expect("join is accepted");
+        }
+        cluster.run(wait);
+    }
+    cluster.set(19, "max", "10");
+    cluster.run(50 * MS);
+    assert!(cluster.agree(19));
+}
+
+#[test]
 fn a_value_larger_than_a_packet_is_broadcast_at_once() {
     let mut cluster = Cluster::joined(20, Config::lan());
     cluster.run(30 * SECOND);

@@ -108,6 +108,18 @@ fn without_a_census_a_node_compares_the_members_that_are_alive_with_those_that_a
 }
 
 #[test]
+fn a_node_may_be_in_a_minority_during_a_census_or_if_most_members_are_suspects() {
+    let may_be = |node: Prober| node.detector.may_be_in_minority(&node.members);
+    let with_suspects = |count: Slot| {
+        let mut table = fixture::table_of(10);
+        (1..=count).for_each(|slot| table.set_state(slot, State::Suspect, 1, Instant::ZERO));
+        Prober::with(Config::lan(), table)
+    };
+    assert_eq!([5, 6].map(with_suspects).map(may_be), [false, true]);
+    assert!(may_be(Prober::counting(100)));
+}
+
+#[test]
 fn a_member_that_has_died_after_its_leave_intent_is_not_missing() {
     let mut table = fixture::table_of(10);
     for slot in 4..10 {

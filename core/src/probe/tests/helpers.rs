@@ -3,6 +3,7 @@
 use alloc::sync::Arc;
 
 use super::*;
+use crate::context::delay::Place;
 use crate::wire::Wire;
 use crate::wire::message::{Accusation, IndirectPing};
 
@@ -37,7 +38,7 @@ impl Prober {
 }
 
 #[test]
-fn only_lifeguard_in_a_small_cluster_asks_the_neighbours_of_a_member() {
+fn lifeguard_in_a_small_cluster_asks_the_neighbours_of_a_member() {
     assert!(Prober::among(32).always_asks_neighbours_of(10));
     assert!(!Prober::among(33).always_asks_neighbours_of(10));
     let plain = Config {
@@ -48,6 +49,41 @@ fn only_lifeguard_in_a_small_cluster_asks_the_neighbours_of_a_member() {
     let mut legacy = Prober::among(32);
     legacy.cx.tree = false;
     assert!(!legacy.always_asks_neighbours_of(10));
+}
+
+#[test]
+fn a_large_cluster_asks_the_neighbours_if_its_round_trips_are_too_long_for_one_network() {
+    let asks_neighbours = |millis| {
+        let mut node = Prober::among(100);
+        let peer = Place::of_member(&fixture::profile_of(1));
+        node.cx.site = Site::at(fixture::profile_of(0).position);
+        node.cx
+            .on_probe_round_trip(peer, Duration::from_millis(millis));
+        node.always_asks_neighbours_of(10)
+    };
+    assert_eq!([9, 10].map(asks_neighbours), [false, true]);
+}
+
+#[test]
+fn a_member_behind_a_congested_link_gets_one_helper_from_this_side_unless_it_is_a_legacy_one() {
+    let helpers = |uses_tree| {
+        let mut table = fixture::table_of(100);
+        for slot in 50..100 {
+            let mut profile = fixture::profile_of(slot);
+            profile.position |= 1 << 63;
+            profile.tree = uses_tree;
+            table.set_profile(slot, Arc::new(profile));
+        }
+        let mut node = Prober::with(Config::lan(), table);
+        node.cx.site = Site::at(fixture::profile_of(0).position);
+        let far = Site::at(fixture::profile_of(99).position | 1 << 63);
+        for silent in [98, 99] {
+            node.cx.on_timeout(far, fixture::addr_of(silent));
+        }
+        Vec::from_iter((0..20).map(|key| node.helpers(99, key)))
+    };
+    assert!(helpers(true).iter().all(|it| matches!(it[..], [1..50])));
+    assert!(helpers(false).iter().all(|it| it.len() == 3));
 }
 
 #[test]

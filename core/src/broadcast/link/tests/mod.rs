@@ -311,24 +311,23 @@ fn a_silent_forwarder_is_bypassed_in_time_even_if_no_poll_is_affordable() {
 }
 
 #[test]
-fn while_packets_get_lost_a_bypass_waits_if_it_would_use_up_the_budget() {
-    let is_bypassed = |pieces: usize, has_losses: bool| {
+fn a_bypass_waits_for_a_second_timeout_if_it_would_use_up_the_budget() {
+    let is_bypassed = |pieces: usize, timeouts: u32| {
         let mut cx = Cx::alone(Config::lan());
         let mut link = link_after(&[], &mut cx);
         cx.site = link.site();
-        if has_losses {
-            cx.assume_lasting_loss();
-        }
         let mut piece = Item::new([0; ROOM].into(), ROOM, cx.now);
         piece.members = 10;
         (0..pieces).for_each(|_| link.push(piece.clone(), &mut cx));
-        link.transmit(1, ROOM, &mut cx);
-        cx.now = link.timeout_at(&cx).expect("a packet is in flight");
-        link.expire(&mut Vec::new(), &mut cx);
+        for seq in 1..=timeouts {
+            link.transmit(seq, ROOM, &mut cx);
+            cx.now = link.timeout_at(&cx).expect("a packet is in flight");
+            link.expire(&mut Vec::new(), &mut cx);
+        }
         link.is_bypassed
     };
-    assert!(is_bypassed(1, true) && is_bypassed(9, false));
-    assert!(!is_bypassed(9, true));
+    assert!(is_bypassed(1, 1) && is_bypassed(9, 2));
+    assert!(!is_bypassed(9, 1));
 }
 
 #[test]
