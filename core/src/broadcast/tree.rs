@@ -239,6 +239,8 @@ fn forwarding_delay(member: &Record, links: &Links, cx: &Cx) -> Option<Duration>
     let link = links.get(member.profile.id);
     match link.filter(|link| !link.is_silence_outdated(cx)) {
         Some(link) if link.is_bypassed || link.loses_large_packets() => None,
+        // Its small items are acknowledged in between, so the losses in a row do not show this.
+        Some(link) if link.passes_only_small_packets() => None,
         Some(link) => Some(late.max(link.delay(cx.now))),
         None => Some(late),
     }

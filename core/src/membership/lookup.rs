@@ -82,13 +82,9 @@ impl Members {
         self.get(slot).map_or(Duration::ZERO, lag)
     }
 
-    /// Pings a late peer that may only have paused, and the members of a small cluster that may not be behind the link which
-    /// makes others late.
+    /// Pings the members of a small cluster that may not be behind the link which makes others late.
     #[inline]
     pub(crate) fn test_members(&self, cx: &mut Cx) {
-        if let Some((_, peer)) = cx.take_peer_to_test().and_then(|addr| self.live_at(addr)) {
-            cx.test_delay(&peer.profile);
-        }
         if !cx.has_lagging_part() || self.table.live() > SMALL_CLUSTER {
             return;
         }

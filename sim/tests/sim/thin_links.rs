@@ -61,7 +61,7 @@ fn failed_probes_do_not_keep_a_link_between_nearly_idle_sites_full() {
 #[test]
 fn a_cut_that_outlasts_a_probe_leaves_no_long_queue_full() {
     let link = "bytes_per_second = 10000, queue = 10000";
-    recovers_from_cut_of(5, [50, 50], true, NEARLY_IDLE, link);
+    recovers_from_cut_of(3, [50, 50], true, NEARLY_IDLE, link);
     let link = "bytes_per_second = 18000, queue = 18000";
     recovers_from_cut_of(2, [50, 50], false, NEARLY_IDLE, link);
 }

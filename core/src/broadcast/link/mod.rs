@@ -221,7 +221,8 @@ impl Link {
         // The path may drop only large packets (a black hole, RFC 8899). Small items would then be
         // lost for good with the packets that they share.
         let repeated = |it: &Item| it.attempts >= REPEATED_LOSSES;
-        let room = if self.queue.front().is_some_and(repeated) {
+        let is_narrow = self.losses > 0 && self.passes_only_small_packets();
+        let room = if is_narrow || self.queue.front().is_some_and(repeated) {
             room.min(SMALL_PACKET)
         } else {
             room
@@ -295,6 +296,7 @@ impl Link {
             // This ack has delivered nothing, so it is usually that of a poll. The copies that have
             // waited for it would be sent next.
             self.drop_spare_copies(cx);
+            self.put_small_items_first();
         } else {
             // The ack of a poll must not reset this, because it says nothing about large packets.
             self.losses = 0;
@@ -311,6 +313,14 @@ impl Link {
             self.shrink_if_idle();
         }
         items
+    }
+
+    /// Lets small items overtake the large ones, if the path drops those. Each would hold up a response for seconds.
+    fn put_small_items_first(&mut self) {
+        if self.passes_only_small_packets() {
+            let queue = self.queue.make_contiguous();
+            queue.sort_by_key(|item| item.size > SMALL_PACKET);
+        }
     }
 
     /// Adjusts the round-trip estimate and the window to a flight.

@@ -190,16 +190,14 @@ impl Cx {
         }
         self.on_late_member(from, round_trip, is_sick);
         // A pause and a queue cause the same late ack. Another ping tells them apart, so that a pause does not leave the
-        // peer's timeouts long. After a short delay that ping waits for the budget, or it would double the probes on a thin link.
+        // peer's timeouts long. Behind a full link every peer is late, so only the first is pinged.
         let is_news = has_emptied || !was_lagging && !self.peer_lag(from.addr).is_zero();
-        // Behind a full link every peer is late, so only the first is pinged.
         let shared = self.delays.records.of_part_of_site(from.region, self.now);
-        let is_tested = is_news && round_trip >= interval && shared.is_zero();
+        // A ping to another site would cross that link, so the short delay of a queue that is still filling gets none.
+        let is_long = round_trip >= interval || is_late && Site(from.region) == self.site;
+        let is_tested = is_news && is_long && shared.is_zero();
         if is_news && !is_tested {
             self.delays.records.on_untested(from.addr);
-            if is_late {
-                self.delays.records.to_test = Some((from.addr, Site(from.region)));
-            }
         }
         is_tested
     }

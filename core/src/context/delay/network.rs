@@ -4,7 +4,6 @@
 //! members would then be marked as failed. Three things suggest such a link: many suspects at once,
 //! several suspects beside many peers that lag, and the return of many failed members.
 
-use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::{MAX_LAG_PROBES, Place};
@@ -68,17 +67,6 @@ impl Cx {
             true => own.max(self.delays.records.of_part_of_site(to.region, self.now)),
             false => own,
         }
-    }
-
-    /// Returns a peer that lags and has had no second ping, once the budget of its site has recovered from its late ack.
-    #[inline]
-    pub(crate) fn take_peer_to_test(&mut self) -> Option<SocketAddr> {
-        let (peer, site) = self.delays.records.to_test?;
-        if self.is_congested(site) {
-            return None;
-        }
-        self.delays.records.to_test = None;
-        (!self.peer_lag(peer).is_zero()).then_some(peer)
     }
 
     /// Returns `true` if the round trips within this node's site are too long for a local network.

@@ -11,7 +11,6 @@ use super::allowance::{Allowance, SharedDelay};
 use super::key::AddressKey;
 use super::spared::Spared;
 use super::{PEER_MEMORY_PROBES, Place, TIMEOUT_MARGIN};
-use crate::context::budget;
 use crate::time::Instant;
 
 /// The late peers that have a record. Further ones get the normal timeouts.
@@ -41,8 +40,6 @@ pub(super) struct Records {
     peers: BTreeMap<AddressKey, Allowance>,
     /// Those of them that have had no second ping. They may only have paused.
     untested: BTreeSet<AddressKey>,
-    /// The last of those that lags. It gets that ping later.
-    pub(super) to_test: Option<(SocketAddr, budget::Site)>,
     sites: Vec<Site>,
     pub(super) spared: Spared,
 }

@@ -272,6 +272,25 @@ fn a_copy_for_another_site_is_left_to_repair_after_a_poll_unless_it_is_a_query()
 }
 
 #[test]
+fn a_small_item_overtakes_the_large_ones_once_the_path_is_known_to_drop_those() {
+    let sizes_after = |losses| {
+        let mut cx = Cx::alone(Config::lan());
+        let mut link = link_after(&[], &mut cx);
+        link.push(Item::new([0; 10].into(), 10, cx.now), &mut cx);
+        (link.timeouts, link.losses, link.large_losses) = (1, losses, losses);
+        assert!(link.transmit(1, ROOM, &mut cx).is_empty());
+        let flight = Flight {
+            sent: cx.now,
+            acked: cx.now,
+        };
+        link.on_ack(1, flight, &mut cx);
+        Vec::from_iter(link.transmit(2, ROOM, &mut cx).iter().map(|it| it.size))
+    };
+    assert_eq!(sizes_after(MAX_LARGE_LOSSES - 1), [SIZE, 10]);
+    assert_eq!(sizes_after(MAX_LARGE_LOSSES), [10]);
+}
+
+#[test]
 fn a_forwarder_in_another_site_is_bypassed_only_once_it_keeps_failing() {
     let is_bypassed = |packets: &[u32], is_within_site: bool| {
         let mut cx = Cx::alone(Config::lan());

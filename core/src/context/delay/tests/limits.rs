@@ -32,17 +32,19 @@ fn an_answer_shows_a_queue_if_a_link_would_not_have_waited_for_it() {
 }
 
 #[test]
-fn a_peer_is_pinged_again_only_if_its_lag_begins_with_a_whole_probe_interval() {
-    let is_pinged = |round_trips: [u64; 2]| {
-        let (mut cx, peer) = (after(&[]), place(0, 1));
+fn a_peer_is_pinged_again_when_its_lag_begins_and_in_another_site_only_after_a_whole_interval() {
+    let is_pinged = |region, round_trips: [u64; 2]| {
+        let (mut cx, peer) = (after(&[]), place(region, 1));
+        cx.site = Site(0);
         round_trips.map(|it| {
             cx.now = cx.now + millis(2_000);
             cx.on_round_trip(peer, millis(it), Seen::Queue)
         })
     };
-    assert_eq!(is_pinged([300, 999]), [false, false]);
-    assert_eq!(is_pinged([300, 1_000]), [false, true]);
-    assert_eq!(is_pinged([1_000, 1_000]), [true, false]);
+    assert_eq!(is_pinged(0, [500, 501]), [false, true]);
+    assert_eq!(is_pinged(1, [300, 999]), [false, false]);
+    assert_eq!(is_pinged(1, [300, 1_000]), [false, true]);
+    assert_eq!(is_pinged(1, [1_000, 1_000]), [true, false]);
 }
 
 #[test]
