@@ -153,8 +153,10 @@ fn choose_entry(
     links: &Links,
     cx: &Cx,
 ) -> Option<usize> {
-    // Without tags, a congested budget is the only sign of such a link.
-    if Site::at(ring.position(members.start)) == cx.site && !cx.is_congested(cx.site) {
+    // Without tags, a congested budget is the only sign of such a link. Single late members explain that without one.
+    let has_sick_peers = || cx.has_late_peers() && !cx.has_lagging_part();
+    let may_hide_link = || cx.is_congested(cx.site) && !has_sick_peers();
+    if Site::at(ring.position(members.start)) == cx.site && !may_hide_link() {
         return None;
     }
     let can_forward = |&index: &usize| {

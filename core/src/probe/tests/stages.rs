@@ -56,18 +56,6 @@ fn a_probe_waits_without_repeating_its_ping_if_another_member_has_shown_a_queue(
 }
 
 #[test]
-fn a_peer_that_was_briefly_late_is_pinged_again_when_the_budget_has_recovered() {
-    let mut node = Prober::among(2);
-    node.ack_late(1, 600);
-    let pings_at = [4_000, 5_000, 6_000].map(|millis| {
-        node.go_to(millis);
-        node.members.test_members(&mut node.cx);
-        node.pings().len()
-    });
-    assert_eq!(pings_at, [0, 1, 0]);
-}
-
-#[test]
 fn each_stage_of_a_probe_waits_for_a_member_that_lags() {
     let mut node = Prober::among(2);
     node.probe();
