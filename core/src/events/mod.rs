@@ -217,7 +217,7 @@ impl Events {
         }
     }
 
-    /// Returns `true` if the news of this node's first join may still be spreading.
+    /// Returns `true` if the announcement of this node's first join may still be in flight.
     pub(crate) fn has_just_joined(&self, cx: &Cx) -> bool {
         let is_recent = |at| cx.now.since(at) < cx.params.probe_interval * GAP_TIMEOUT_PROBES;
         self.dialled_at.max(self.joined_at).is_some_and(is_recent)

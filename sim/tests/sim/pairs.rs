@@ -72,27 +72,6 @@ fn late_work_a_late_detection_and_an_early_verdict_fail_during_a_fault_elsewhere
 }
 
 #[test]
-fn a_stated_deadline_outlasts_the_timeout_of_a_query_which_still_has_to_arrive() {
-    let run = |timeout: &str, keys: &str| {
-        let text = format!(
-            "lasts = '20s'
-            cluster = {{ nodes = 4, joined = true }}
-            network.latency = '50ms'
-            work = [{{ every = '3s', until = '5s', query.timeout = '{timeout}' }}]
-            expect.pairs = true
-            {keys}"
-        );
-        Trial::parse(&text).unwrap().run(0)
-    };
-    let report = run("60ms", "expect.pairs_within = '10s'");
-    assert!(report.held(), "{report}");
-    let unanswered = "expect.pairs_within = '10s'\nconfig.query_response_size_limit = 1";
-    for report in [run("60ms", ""), run("1s", unanswered)] {
-        assert!(report.to_string().contains("did not answer"), "{report}");
-    }
-}
-
-#[test]
 fn random_scenarios_with_sick_members_are_valid_and_pass_when_none_is_sick() {
     let drawn = Vec::from_iter((0..60).map(|seed| Model::draw_with_sick_members(seed, None)));
     for model in &drawn {

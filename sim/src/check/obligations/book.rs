@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serf_core::{Event, Instant};
+use serf_core::Instant;
 
 use super::work::Work;
 use super::{Claim, Standing, Terms};
-use crate::check::{Account, Observation, What};
+use crate::check::{Account, Observation};
 use crate::world::record::{Content, Item, Progress, WorkId, WorkKind};
 use crate::world::{Duty, Excuse, World};
 
@@ -25,8 +25,6 @@ pub(crate) struct Book {
     bound: Duration,
     /// What its obligations count as, unless it only measures.
     duty: Option<Duty>,
-    /// Whether the bound holds even for a query with a shorter timeout. One that arrives too late for a response has then met it.
-    outlasts_queries: bool,
     /// The work that some node owes. The order of the ids is also that of the deadlines.
     open: BTreeMap<WorkId, Work>,
     /// The deadline, the work and the node of the violation in the account.
@@ -54,7 +52,6 @@ impl Book {
             kind,
             bound,
             duty,
-            outlasts_queries: false,
             open: BTreeMap::new(),
             first_missed: None,
             sent: 0,
@@ -69,12 +66,6 @@ impl Book {
         }
     }
 
-    /// Keeps a query's own timeout from shortening the bound.
-    pub(super) const fn outlasting_queries(mut self, outlasts: bool) -> Self {
-        self.outlasts_queries = outlasts;
-        self
-    }
-
     pub(super) fn observe(&mut self, seen: &Observation<'_>, terms: &dyn Terms) {
         let world = seen.world;
         let scene = Scene { world, terms };
@@ -82,12 +73,7 @@ impl Book {
         for (id, item, progress) in seen.steps().filter(|(_, item, _)| item.kind() == kind) {
             match progress {
                 Progress::Offered => self.add(scene, id, item),
-                Progress::Reached(node) if kind == WorkKind::Response => {
-                    if self.outlasts_queries && is_too_late_to_answer(seen, item) {
-                        self.meet(scene, id, node);
-                        self.acknowledge(scene, id, node);
-                    }
-                }
+                Progress::Reached(_) if kind == WorkKind::Response => {}
                 Progress::Reached(node) | Progress::Answered(node) => self.meet(scene, id, node),
                 Progress::Acknowledged(node) => self.acknowledge(scene, id, node),
             }
@@ -258,10 +244,4 @@ impl Book {
             work.is_missed |= !is_excused;
         }
     }
-}
-
-/// Returns `true` if a query is being delivered less than a round trip before its sender stops waiting for responses.
-fn is_too_late_to_answer(seen: &Observation<'_>, item: &Item) -> bool {
-    let round_trip = seen.world.network.usual_round_trip(item.sender, seen.node);
-    matches!(seen.what, What::Event(Event::Query(query)) if item.at + query.timeout <= seen.at + round_trip)
 }

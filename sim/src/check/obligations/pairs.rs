@@ -79,7 +79,7 @@ fn identity(world: &World, node: usize) -> (Name, SocketAddr) {
 impl Pairs {
     pub(crate) const NAME: &str = "healthy pairs keep the deadlines of a calm cluster";
 
-    /// `within` replaces the two probe intervals for work. It is also the time that a query has to arrive, whatever its timeout.
+    /// `within` replaces the two probe intervals for work.
     pub(crate) fn new(params: &Params, within: Option<Duration>, except: NodeSet) -> Self {
         let bound = within.unwrap_or(WORK_PROBES * params.probe_interval);
         let kinds = [
@@ -93,7 +93,6 @@ impl Pairs {
                 terms: Health::new(except),
                 books: kinds
                     .map(|kind| Book::new(kind, bound, Some(Duty::PairWork)))
-                    .map(|book| book.outlasting_queries(within.is_some()))
                     .into(),
             },
             crashes: Vec::new(),
