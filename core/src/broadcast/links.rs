@@ -89,22 +89,6 @@ impl Links {
         }
     }
 
-    /// Resets the timeouts of a starved link, because a probe has shown that its path works.
-    ///
-    /// The polls for guesses, and those of a failing link, come last in the budget. Reminders and offers of repair come
-    /// earlier, and could keep the budget too low for a poll for ever. Other links are not reset,
-    /// or a member that answers only probes would keep drawing on the budget of first retries.
-    #[inline]
-    pub(super) fn on_probe_ack(&mut self, peer: PeerId, cx: &mut Cx) {
-        if self.active.contains(&peer)
-            && let Some(link) = self.by_peer.get_mut(&peer)
-            && link.is_starved(cx)
-        {
-            link.reset_timeouts();
-            schedule(link, cx);
-        }
-    }
-
     pub(super) fn resend(&mut self, peer: PeerId, cx: &mut Cx) {
         if let Some(link) = self.by_peer.get_mut(&peer) {
             link.resend();

@@ -348,12 +348,6 @@ impl Broadcast {
         self.links.on_return(peer);
     }
 
-    /// Handles a member that has answered a probe on the direct path.
-    #[inline]
-    pub(crate) fn on_probe_ack(&mut self, peer: PeerId, cx: &mut Cx) {
-        self.links.on_probe_ack(peer, cx);
-    }
-
     /// Returns the eligible members next to this node on the ring, which are probably close on the network too.
     pub(crate) fn neighbours(
         &mut self,

@@ -53,11 +53,14 @@ pub(super) fn cover(
 /// Covers a range in place of its forwarder.
 ///
 /// The first bypass is a single copy for the next member, because one forwarder is usually all that has failed. If that member
-/// is silent too, many may be, and the range is divided so that the tries overlap.
+/// is silent too, many may be, and the range is divided so that the tries overlap. A range in another site stays whole,
+/// because each of its parts would take a copy across the link.
 pub(super) fn bypass(range: &Reclaimed, ring: RingView<'_>, links: &mut Links, cx: &mut Cx) {
     let Reclaimed { item, sector, .. } = range;
     let members = ring.members(*sector);
-    let parts = match range.is_first && !members.is_empty() {
+    let site = |index| Site::at(ring.position(index));
+    let is_far = || site(members.start) != cx.site && site(members.start) == site(members.end - 1);
+    let parts = match !members.is_empty() && (range.is_first || is_far()) {
         true => alloc::vec![(members, sector.after.wrapping_add(sector.span))],
         false => ring.split(*sector),
     };

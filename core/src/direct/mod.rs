@@ -262,6 +262,9 @@ impl Direct {
         self.fail_if(None, |it| it.deadline <= now, StreamFailure::TimedOut, cx);
         let is_unconfirmed = |it: &Outgoing| it.is_unconfirmed(now);
         self.fail_if(None, is_unconfirmed, StreamFailure::MemberGone, cx);
+        for outgoing in self.in_flight.values_mut() {
+            outgoing.wait_for_full_link(members, cx);
+        }
         self.needs_stream = true;
         self.open_streams(transport, cx);
         let times = self.in_flight.values().flat_map(Outgoing::deadlines);

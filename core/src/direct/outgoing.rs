@@ -9,8 +9,11 @@ use serde::{Deserialize, Serialize};
 use super::fallback_delay;
 use crate::action::{CommandId, StreamId};
 use crate::context::Cx;
+use crate::context::budget::Site;
 use crate::context::timers::Timer;
+use crate::limits::LIFETIME_PROBES;
 use crate::member::Name;
+use crate::membership::Members;
 use crate::time::Instant;
 use crate::transport::Transport;
 use crate::transport::streams::Role;
@@ -37,8 +40,8 @@ pub(super) struct Outgoing {
 pub(super) enum Stage {
     /// It waits for its first stream.
     Unsent,
-    /// It is on its link, and gets a stream if there is no receipt when that is `due`.
-    OnLink { due: Instant },
+    /// It is on its link, and gets a stream if there is no receipt when that is `due`. A congested budget postpones that until `latest`.
+    OnLink { due: Instant, latest: Instant },
     /// It is on a stream, which `is_reused` if it has carried an earlier message.
     OnStream { stream: StreamId, is_reused: bool },
     /// Its stream has failed, and a new one is dialled when that is `due`.
@@ -67,7 +70,7 @@ impl Outgoing {
     pub(super) fn needs_stream(&self, now: Instant) -> bool {
         match self.stage {
             Stage::Unsent => true,
-            Stage::OnLink { due } | Stage::Retrying { due } => due <= now,
+            Stage::OnLink { due, .. } | Stage::Retrying { due } => due <= now,
             _ => false,
         }
     }
@@ -80,7 +83,7 @@ impl Outgoing {
     /// Returns the times at which the message needs the timer.
     pub(super) const fn deadlines(&self) -> [Instant; 3] {
         let of_stage = match self.stage {
-            Stage::OnLink { due } | Stage::Retrying { due } => due,
+            Stage::OnLink { due, .. } | Stage::Retrying { due } => due,
             Stage::AwaitingReply { confirmation_due } => confirmation_due,
             Stage::Unsent | Stage::OnStream { .. } => Instant::FAR_FUTURE,
         };
@@ -101,8 +104,22 @@ impl Outgoing {
     /// Makes the message one that has just been sent on its link.
     pub(super) fn begin_on_link(&mut self, cx: &mut Cx) {
         let due = cx.now + fallback_delay(cx);
-        self.stage = Stage::OnLink { due };
+        let latest = cx.now + cx.params.probe_interval * LIFETIME_PROBES;
+        self.stage = Stage::OnLink { due, latest };
         cx.timers.set_earlier(Timer::Direct, due);
+    }
+
+    /// Postpones the stream of a message whose receipt is probably missing because a link is full or down.
+    ///
+    /// A stream takes several times the bytes of a small message, and would make further receipts late.
+    pub(super) fn wait_for_full_link(&mut self, members: &Members, cx: &Cx) {
+        if let Stage::OnLink { due, latest } = &mut self.stage
+            && *due <= cx.now
+            && let Some(receiver) = members.named((&self.to).into())
+            && cx.is_congested(Site::at(receiver.profile.position))
+        {
+            *due = (cx.now + fallback_delay(cx)).min(*latest);
+        }
     }
 
     pub(super) fn plan_fallback_to_link(&mut self, cx: &mut Cx) {

@@ -125,7 +125,6 @@ impl Node {
                 if let Some(record) = self.members.get(slot) {
                     let envelope = &mut self.transport.envelope;
                     envelope.on_probe_answered(&record.profile, cx);
-                    self.broadcast.on_probe_ack(record.profile.id, cx);
                     round_trips::on_probe_ack(&record.profile, cx.now.since(sent), cx);
                     if is_idle {
                         self.push_pull.redial.on_idle_member(record, cx);

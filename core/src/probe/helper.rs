@@ -53,9 +53,8 @@ impl Detector {
         };
         self.helping.insert(seq, helper);
         // A nack shows the requester that its own network works, and that only the target is silent
-        // (Lifeguard, section IV.A). A helper that has seen a queue cannot vouch for that. Its silence makes the requester wait,
-        // which may have had no late ack of its own yet.
-        if ping.nack && !cx.expects_queue(cx.site) {
+        // (Lifeguard, section IV.A).
+        if ping.nack {
             self.nacks.push_back((cx.now + nack_after(cx), seq));
         }
         self.watch_helping(cx);

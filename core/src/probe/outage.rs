@@ -16,7 +16,7 @@ impl Detector {
     /// Begins a census, because a silent member and its helpers suggest that this node is cut off.
     pub(super) fn begin_census(&mut self, members: &Members, cx: &mut Cx) {
         // A census would count the members behind a full link as silent, and add to their load.
-        if cx.is_congested(cx.site) {
+        if cx.may_be_full(cx.site) {
             return;
         }
         // A census ends in suspicions of all silent members, which is safe only if suspicions are verified.

@@ -97,6 +97,10 @@ impl Detector {
             }
             let site = Site::at(record.profile.position);
             if overdue.pings >= PINGS {
+                // The fault is not brief, and the updates about it need the budget to get past the silent members.
+                if !cx.has_seen_trouble() && !cx.is_silent(site) {
+                    cx.on_queue_drained(site);
+                }
                 if site != cx.site {
                     self.begin_census(members, cx);
                 }
@@ -106,10 +110,12 @@ impl Detector {
                     overdue_for: self.credit_for(members.overdue_time(cx), members),
                 });
             }
-            // Copies would only follow each other into a queue. One is sent, in time for an ack that is very late.
-            if !cx.expects_queue(site) || overdue.pings == PINGS / 2 {
-                cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));
+            // If a link is down, it has to find all nodes quiet when it returns.
+            let may_cross_link = site != cx.site || cx.is_spread_out();
+            if may_cross_link && members.table().count(State::Suspect) == 0 {
+                cx.hold_back(site);
             }
+            cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));
             overdue.pings += 1;
             overdue.next = cx.now + overdue.spacing;
             self.overdue.push(overdue);

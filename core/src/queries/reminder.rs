@@ -132,10 +132,12 @@ impl QueryHandler<'_> {
     /// Resends a query to one member. The answers may only be waiting in a queue, which reminders would lengthen, so each
     /// is a guess. Returns `false` if it has to wait until a queue has drained.
     fn remind_member(&mut self, member: &Profile, query: &Arc<QueuedQuery>) -> bool {
+        let site = Site::at(member.position);
         // A link waits for the budget, and is refunded when the member acknowledges. So the reminders of many healthy
         // members all arrive, even if a few sick ones have used up the budget.
         if member.tree && self.cx.tree && !query.is_about_keys() {
-            if self.cx.is_behind_queue(Place::of_member(member)) {
+            // The silence of a site is no reason to wait. It may only be that of its forwarders.
+            if self.cx.answers_late(Place::of_member(member)) || self.cx.drops_packets(site) {
                 return false;
             }
             self.cx.counters.reminders += 1;
@@ -145,7 +147,6 @@ impl QueryHandler<'_> {
             return true;
         }
         let cost = PACKET_COST + query.payload_len();
-        let site = Site::at(member.position);
         if self.cx.try_spend(site, Priority::Evidence, cost) {
             let to = self.cx.dest(member);
             self.remind_in_other_keys(to, query);

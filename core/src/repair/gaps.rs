@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use super::steps::Delivery;
 use super::{RepairHandler, sites};
-use crate::context::budget::Priority;
+use crate::context::budget::{Priority, Site};
 use crate::context::peer::{Peer, PeerId};
 use crate::context::{Cx, GAP_TIMEOUT_PROBES};
 use crate::member::{Name, Status};
@@ -112,7 +112,10 @@ impl RepairHandler<'_> {
         }
         // Half of the turns choose no sender. That may be sick, while other peers have the events.
         let turn = self.rng.next_u64() % (2 * senders.len() as u64);
-        self.repair_peer(live_sender(senders.get(turn as usize)?, self.members))
+        let sender = live_sender(senders.get(turn as usize)?, self.members)?;
+        // Behind a full link, the gaps of a whole site time out together. Each answer would be a further copy of its backlog.
+        let must_wait = self.cx.has_lost_packets() && self.has_turn_with(sender) == Some(false);
+        self.repair_peer((!must_wait).then_some(sender))
     }
 
     /// Returns the sender of a gap in another site, if it is this node's turn to fetch for its own.
@@ -123,10 +126,16 @@ impl RepairHandler<'_> {
         let age = self.cx.time_of_probes(1);
         let senders = self.events.log.overdue_senders(age, self.cx.now);
         let sender = live_sender(senders.first()?, self.members)?;
+        self.repair_peer(self.has_turn_with(sender)?.then_some(sender))
+    }
+
+    /// Returns whether this node may now fetch from a sender for its whole site; `None` if the sender is in that site.
+    fn has_turn_with(&self, sender: &Record) -> Option<bool> {
         let slot = self.members.table().find((&sender.profile.name).into())?;
-        let has_turn = sites::is_far(slot, self.members, self.cx)
-            && sites::has_own_turn(slot, self.members, self.cx);
-        self.repair_peer(has_turn.then_some(sender))
+        sites::is_far(slot, self.members, self.cx).then(|| {
+            let site = Site::at(sender.profile.position);
+            !self.cx.drops_packets(site) && sites::has_own_turn(slot, self.members, self.cx)
+        })
     }
 
     /// Returns the sender of any gap, if this node's site has not answered. A later event has just come from that sender.

@@ -91,8 +91,6 @@ struct Schedule {
     difference: [u32; 3],
     /// The comparisons in a row before which this node's checksum has changed.
     changes: u8,
-    /// When a comparison last found it changed.
-    changed_at: Instant,
     /// When repair resumes, unless the difference changes.
     stuck_until: Instant,
 }
@@ -197,7 +195,6 @@ impl Repair {
                 schedule.changes = 0;
             } else {
                 schedule.changes = schedule.changes.saturating_add(1);
-                schedule.changed_at = cx.now;
             }
             // A new difference may be repairable, even if the last one was not.
             if schedule.difference != difference {

@@ -81,7 +81,7 @@ impl RepairHandler<'_> {
             }
         };
         let has_met_no_queue = round_trip.is_some_and(|it| it <= longest_prompt_wait(self.cx));
-        if may_ask && self.cx.is_congested(self.cx.site) && !has_met_no_queue {
+        if may_ask && self.cx.may_be_full(self.cx.site) && !has_met_no_queue {
             // Without tags, any member may be behind the queue. A neighbour probably is not, and passes on what it gets.
             // It is only the second choice, because a broadcast that has missed this node may have missed that one too.
             let peer = self.random_neighbour();
@@ -99,11 +99,7 @@ impl RepairHandler<'_> {
     /// Under a steady load, checksums differ most of the time. An offer for each of those differences would make a lossy link
     /// carry most payloads once more for each member behind it.
     fn is_worth_offer(&self, topic: Topic, member: &Record) -> bool {
-        let schedule = &self.repair.topics[topic as usize];
-        let is_at_rest = match self.cx.has_lost_packets() {
-            true => self.is_overdue(schedule.changed_at),
-            false => schedule.changes <= 1,
-        };
+        let is_at_rest = self.repair.topics[topic as usize].changes <= 1;
         // Members have no checksum while their batches are in flight.
         topic == Topic::Members || is_at_rest || !asks_for_repairs(&member.profile)
     }

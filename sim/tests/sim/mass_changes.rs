@@ -176,3 +176,16 @@ fn a_minority_across_regions_mostly_delivers_its_events_within_ten_seconds() {
     let late = (0..12).filter(|&seed| !trial.run(seed).held()).count();
     assert!(late <= 1, "an event was late in {late} of 12 seeds");
 }
+
+/// Its members are always waiting for overdue ones, which must not keep them from repairing with the few that answer.
+#[test]
+fn a_minority_across_untagged_sites_delivers_its_events_within_ten_seconds() {
+    let text = "lasts = '40s'
+        cluster = { nodes = 60, joined = true }
+        network.regions.nodes = [20, 20, 20]
+        network.regions.distances = [['1ms', '20ms', '20ms'], ['20ms', '1ms', '20ms'], ['20ms', '20ms', '1ms']]
+        fault = [{ at = '10s', for = '30s', partition.side = '15%' }]
+        work = [{ from = '9s', until = '25s', every = '200ms', event.payload = 100 }]
+        expect = { pairs = true, pairs_within = '10s' }";
+    super::thin_links::holds_in_seeds(text, 3);
+}

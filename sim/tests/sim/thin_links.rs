@@ -61,9 +61,42 @@ fn failed_probes_do_not_keep_a_link_between_nearly_idle_sites_full() {
 #[test]
 fn a_cut_that_outlasts_a_probe_leaves_no_long_queue_full() {
     let link = "bytes_per_second = 10000, queue = 10000";
-    recovers_from_cut_of(3, [50, 50], true, NEARLY_IDLE, link);
+    recovers_from_cut_of(5, [50, 50], true, NEARLY_IDLE, link);
     let link = "bytes_per_second = 18000, queue = 18000";
     recovers_from_cut_of(2, [50, 50], false, NEARLY_IDLE, link);
+}
+
+#[test]
+fn a_cut_of_seconds_leaves_no_policer_between_tagged_sites_full() {
+    let link = "bytes_per_second = 21000, queue = 8000, policer = true";
+    recovers_from_cut_of(2, [50, 50], true, BUSY, link);
+    let link = "bytes_per_second = 10000, queue = 8000, policer = true";
+    recovers_from_cut_of(5, [50, 50], true, NEARLY_IDLE, link);
+}
+
+#[test]
+fn overdue_members_quieten_an_untagged_cluster_before_its_link_returns() {
+    let link = "bytes_per_second = 8400, queue = 8400";
+    recovers_from_cut_of(3, [12, 12], false, NEARLY_IDLE, link);
+}
+
+/// The sites mark each other as failed. Their reunion, and then their backlogs, have to cross the policer.
+#[test]
+fn a_partition_heals_through_a_policer() {
+    for (has_tags, bandwidth, seconds) in [(true, 3_600, 12), (false, 7_000, 30)] {
+        let text = format!(
+            "lasts = '120s'
+            cluster = {{ nodes = 24, joined = true, region_tags = {has_tags} }}
+            network.regions = {{ nodes = [12, 12], distances = [['1ms', '10ms'], ['10ms', '1ms']] }}
+            work = [{{ from = '5s', until = '119s', {NEARLY_IDLE} }}]
+            fault = [
+                {{ for = '120s', link = {{ side = '0..12', bytes_per_second = {bandwidth}, queue = 8000, policer = true }} }},
+                {{ at = '20s', for = '{seconds}s', partition.side = '0..12' }},
+            ]
+            expect.back_to_normal_within = '50s'"
+        );
+        holds_in_seeds(&text, 3);
+    }
 }
 
 #[test]
@@ -109,4 +142,18 @@ fn a_flood_between_small_untagged_sites_fails_no_member() {
 #[test]
 fn a_flood_between_large_untagged_sites_fails_no_member() {
     holds_in_seeds(&flood_between_untagged_sites(120), 3);
+}
+
+#[test]
+fn the_streams_of_late_messages_do_not_keep_a_link_full() {
+    let text = "lasts = '46s'
+        cluster = { nodes = 40, joined = true }
+        network.regions = { nodes = [20, 20], distances = [['1ms', '1ms'], ['1ms', '1ms']] }
+        work = [{ every = '50ms', from = '5s', until = '45s', message = { nodes = 'all', payload = 100 } }]
+        fault = [
+            { for = '46s', link = { side = '0..20', bytes_per_second = 6622, queue = 8000 } },
+            { at = '20s', for = '1s', partition.side = '0..20' },
+        ]
+        expect = { back_to_normal_within = '10s', taken_for_failed = 0 }";
+    holds_in_seeds(text, 4);
 }

@@ -1,7 +1,7 @@
 //! Which packets of a link the [budget](crate::context::budget) pays for.
 //!
 //! A first transmission is free. So is the retransmission of a packet that is known to be lost, because a later one has been
-//! acknowledged: it only takes that packet's place. Everything else is a guess.
+//! acknowledged: it only takes that packet's place. Everything else is a guess, and with a congested budget so is each further copy of a delta.
 
 use super::{BACKOFF_TIMEOUTS, Link};
 use crate::broadcast::congestion::Flight;
@@ -33,7 +33,7 @@ impl Link {
     /// Returns `true` if the budget has kept a silent link from polling for two probe intervals.
     ///
     /// That is twice the longest backoff, so the backoff cannot explain the wait.
-    pub(in crate::broadcast) fn is_starved(&self, cx: &Cx) -> bool {
+    pub(super) fn is_starved(&self, cx: &Cx) -> bool {
         self.is_silent()
             && self.in_flight.is_empty()
             && cx.now.since(self.last_sent) >= cx.params.probe_interval * 2
@@ -68,7 +68,12 @@ impl Link {
             true => Priority::Evidence,
             false => Priority::Retry,
         };
-        if !self.is_silent() && (!self.is_guess(next) || self.is_trusted_with(next, cx)) {
+        // A full policer passes polls and drops large packets, so it proves the loss of each copy. The senders of broadcasts are
+        // bounded by their load, but each node behind that link can ask for a delta.
+        let repeats_delta =
+            || next.delta.is_some() && next.attempts > 0 && cx.is_congested(self.site());
+        let is_free = !self.is_guess(next) || self.is_trusted_with(next, cx);
+        if is_free && !self.is_silent() && !repeats_delta() {
             return None;
         }
         // A peer that is silent too when it is to replace a forwarder is probably behind the same fault, and a late one probably has

@@ -4,7 +4,7 @@
 //! nodes make the same guess. So each guess is paid for here, and refunded only if its answer shows that the path had
 //! room for it. This follows gRPC's retry throttling (gRFC A6), but counts bytes.
 //!
-//! - `silence`: another site that has stopped answering
+//! - `silence`: a link from which no answer comes
 
 mod silence;
 #[cfg(test)]
@@ -95,8 +95,7 @@ impl Site {
 struct Budget {
     site: Site,
     bucket: TokenBucket,
-    /// What a late ack or the site's silence has taken from the bucket. It is returned if the queue turns out to have
-    /// drained.
+    /// What a late ack, a loss or silence has taken from the bucket. It is returned if a queue turns out to have drained.
     withheld: Duration,
     silence: Silence,
     /// How many times each byte counts; `None` until the sizes of the sites have been compared.
@@ -267,7 +266,7 @@ impl Cx {
     ///
     /// The queue has drained, or was only that peer's pause.
     #[cold]
-    pub(super) fn on_queue_drained(&mut self, site: Site) {
+    pub(crate) fn on_queue_drained(&mut self, site: Site) {
         let withheld = core::mem::take(&mut self.budgets.get_or_insert(site).withheld);
         self.credit(site, withheld);
     }

@@ -1,4 +1,4 @@
-//! Another site from which no answer comes.
+//! A link from which no answer comes.
 //!
 //! A late ack shows a queue only after a round trip through it, and by then all nodes would have spent their budgets into that
 //! queue. Behind a cut, their guesses are in vain too. So the timeouts of two members of another site withhold most of its
@@ -27,18 +27,23 @@ impl Cx {
         if site == self.site {
             return;
         }
-        // Half of this is for polls, which have to leave the other half to the search.
-        let left = 2 * Priority::Evidence.reserve();
-        let taken = self.time_to_gain(CAPACITY - left);
         let budget = self.budgets.get_or_insert(site);
         match budget.silence {
             Silence::None => budget.silence = Silence::Member(member),
             Silence::Member(first) if first != member => {
                 budget.silence = Silence::Site;
-                budget.withhold(taken, self.now);
+                self.hold_back(site);
             }
             Silence::Member(_) | Silence::Site => {}
         }
+    }
+
+    /// Withholds most of the budget of a site, because the link to it may be down.
+    pub(crate) fn hold_back(&mut self, site: Site) {
+        // Half of this is for polls, which have to leave the other half to the search.
+        let left = 2 * Priority::Evidence.reserve();
+        let taken = self.time_to_gain(CAPACITY - left);
+        self.budgets.get_or_insert(site).withhold(taken, self.now);
     }
 
     /// Notes a prompt answer from a site, or one on a detour.
@@ -47,8 +52,9 @@ impl Cx {
         let Some(index) = self.budgets.index(site) else {
             return;
         };
-        let silence = &mut self.budgets.0[index].silence;
-        if core::mem::replace(silence, Silence::None) == Silence::Site {
+        let silence = core::mem::replace(&mut self.budgets.0[index].silence, Silence::None);
+        // A link that drops packets because it is full lets some answers through too.
+        if silence == Silence::Site && !self.has_lost_packets() {
             self.on_queue_drained(site);
         }
     }

@@ -291,7 +291,7 @@ impl Cx {
         self.delays.records.round_trip(region).unwrap_or(guess)
     }
 
-    /// Returns how long an ack from a peer may take because of queues. It is zero unless acks have been late.
+    /// Returns how long an ack from a peer may take because of queues. It is zero unless acks have been late or lost.
     #[inline]
     pub(crate) fn delay(&self, to: Place) -> Duration {
         self.peer_delay(to.addr).max(self.site_delay(to))
@@ -317,11 +317,12 @@ impl Cx {
 
     #[inline]
     fn site_delay(&self, to: Place) -> Duration {
+        let of_losses = self.delay_of_losses(Site(to.region));
         let records = &self.delays.records;
         if !records.has_late_site(self.now) || records.is_spared(to, self.now) {
-            return Duration::ZERO;
+            return of_losses;
         }
-        let whole = records.of_site(to.region, self.now);
+        let whole = records.of_site(to.region, self.now).max(of_losses);
         // A link that has caused an outage also loses packets, so this allows for a second try.
         whole.max(self.delay_of_part(to.region) * 2)
     }
@@ -356,7 +357,8 @@ impl Cx {
     #[inline]
     pub(crate) fn takes_turn(&self, peer: &Profile) -> bool {
         let held_up = || self.lag(Place::of_member(peer)) * 2;
-        !self.has_late_peers() || self.has_turn_within(self.params.probe_interval + held_up(), peer)
+        !self.has_seen_trouble()
+            || self.has_turn_within(self.params.probe_interval + held_up(), peer)
     }
 
     /// Returns `true` at random, for one in as many calls as `period` has probe intervals.
@@ -368,6 +370,13 @@ impl Cx {
 
     pub(crate) fn has_late_peers(&self) -> bool {
         self.delays.records.peer_count() > 0
+    }
+
+    /// Returns `true` if members that are running have lately answered late, or lost packets. Silence does not count, because
+    /// it is all that the small side of a partition gets.
+    #[inline]
+    pub(crate) fn has_seen_trouble(&self) -> bool {
+        self.has_late_peers() || self.has_lost_packets()
     }
 
     /// Returns the recent round trip of a peer that lags by itself.

@@ -42,19 +42,29 @@ impl Cx {
     /// or look like an outage, and neither must cut the others off from repair. That a member is ailing does not count, because
     /// its declaration outlasts the trouble by minutes.
     pub(crate) fn is_behind_queue(&self, member: Place) -> bool {
+        match Site(member.region) {
+            site if site == self.site => self.answers_late(member),
+            site => self.is_congested(site),
+        }
+    }
+
+    /// Returns `true` if the acks of a member have been late, or those of its whole site.
+    pub(crate) fn answers_late(&self, member: Place) -> bool {
         let records = &self.delays.records;
         let own = records.of_peer(member.addr, self.now);
         let shared = records.of_site(member.region, self.now);
-        match Site(member.region) {
-            site if site == self.site => !own.max(shared).is_zero(),
-            site => self.is_congested(site),
-        }
+        !own.max(shared).is_zero()
     }
 
     /// Returns `true` if the budget of a site is congested, and some acks have been late. A missing answer is then probably
     /// waiting in a queue.
     pub(crate) fn expects_queue(&self, site: Site) -> bool {
         self.has_late_peers() && self.is_congested(site)
+    }
+
+    /// Returns `true` if the budget of a site is congested, and silence alone does not explain that.
+    pub(crate) fn may_be_full(&self, site: Site) -> bool {
+        self.is_congested(site) && self.has_seen_trouble()
     }
 
     /// Returns how long a link allows for queues.

@@ -5,7 +5,7 @@ use alloc::string::ToString;
 
 use super::*;
 use crate::clock::LamportTime;
-use crate::context::delay::Place;
+use crate::context::delay::{Place, Seen};
 use crate::context::outbox::Output;
 use crate::context::timers::Timer;
 use crate::repair::RequestKind;
@@ -139,7 +139,8 @@ fn a_node_whose_budget_a_queue_has_emptied_asks_a_neighbour_unless_the_ack_was_p
         cluster.run(3 * SECOND);
         let node = &mut cluster.nodes[0];
         if has_queue {
-            node.cx.on_queue(Place::untagged(addr(99)), SECOND);
+            let late = Place::untagged(addr(99));
+            node.cx.on_round_trip(late, SECOND, Seen::Nothing);
         }
         let mut theirs = node.repair_handler().checksums();
         theirs.topics[Topic::Events as usize] ^= 2;

@@ -222,6 +222,10 @@ impl Paths {
                 self.routes.remove(addr);
                 return false;
             }
+            // A full link explains the silence, and the challenges would all cross it.
+            if cx.drops_packets(search.site) && !self.has_detours() {
+                return false;
+            }
             let priority = self.priority(search, cx);
             if search.next_step(priority, cx) <= cx.now {
                 search.pay(1, cx);

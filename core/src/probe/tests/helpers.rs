@@ -146,14 +146,6 @@ fn a_helper_sends_its_nack_in_time_for_the_probe_and_gives_up_after_the_probe_ti
 }
 
 #[test]
-fn a_helper_that_has_seen_a_queue_pings_and_sends_no_nack() {
-    let mut node = Prober::among(4);
-    node.ack_late(3, 600);
-    assert!(node.help("node-2").is_some());
-    assert_eq!(node.timer(Timer::Nack), None);
-}
-
-#[test]
 fn a_helper_counts_the_requests_that_are_malformed_or_too_many() {
     let config = Config {
         max_helper_probes: 1,

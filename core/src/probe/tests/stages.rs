@@ -304,25 +304,6 @@ fn the_wait_for_an_overdue_member_ends_if_that_answers_or_is_erased() {
 }
 
 #[test]
-fn an_overdue_member_gets_one_ping_instead_of_four_while_late_acks_show_a_queue() {
-    let pings = |has_queue| {
-        let (mut node, _, member) = with_overdue_member();
-        node.outputs();
-        while let Some(at) = node.timer(Timer::Overdue) {
-            node.go_to(at + 1);
-            if has_queue {
-                node.cx.forget_delay(fixture::addr_of(member % 5 + 1));
-                node.ack_late(member % 5 + 1, 600);
-            }
-            node.cx.timers.stop(Timer::Overdue);
-            node.detector.expire_overdue(&node.members, &mut node.cx);
-        }
-        node.pings().iter().filter(|it| it.1 == member).count()
-    };
-    assert_eq!([false, true].map(pings), [4, 1]);
-}
-
-#[test]
 fn the_silence_that_a_node_in_poor_health_has_seen_counts_only_in_a_mass_failure() {
     let credit = |(health, suspects): (i32, Slot)| {
         let mut table = fixture::table_of(100);

@@ -111,15 +111,27 @@ fn a_full_link_lengthens_the_waits_that_depend_on_no_single_peer() {
 }
 
 #[test]
-fn only_the_loss_of_a_small_packet_within_the_site_empties_the_budget() {
-    let is_emptied = [(0, false), (1, false), (0, true)].map(|(region, was_large)| {
+fn a_loss_empties_the_budget_unless_it_is_of_a_large_packet_within_the_site() {
+    let is_emptied = [(0, false), (1, false), (1, true), (0, true)].map(|(region, was_large)| {
         let mut cx = after(&[]);
         cx.site = Site(0);
         cx.on_lost_packet(place(region, 1), was_large);
         assert!(cx.has_lost_packets());
         cx.is_short_of_budget()
     });
-    assert_eq!(is_emptied, [true, false, false]);
+    assert_eq!(is_emptied, [true, true, true, false]);
+}
+
+#[test]
+fn another_site_lags_after_a_loss_until_its_budget_has_recovered() {
+    let mut cx = after(&[]);
+    cx.site = Site(0);
+    cx.on_lost_packet(place(0, 1), false);
+    cx.on_lost_packet(place(1, 1), false);
+    let lags = |cx: &Cx| [0, 1, 2].map(|region| cx.lag(place(region, 9)).as_secs());
+    assert_eq!(lags(&cx), [0, 2, 0]);
+    wait(5_000, &mut cx);
+    assert_eq!(lags(&cx), [0, 0, 0]);
 }
 
 /// Loses a packet in each of these seconds, and returns those in which that has emptied the budget.
