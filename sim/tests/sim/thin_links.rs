@@ -157,3 +157,16 @@ fn the_streams_of_late_messages_do_not_keep_a_link_full() {
         expect = { back_to_normal_within = '10s', taken_for_failed = 0 }";
     holds_in_seeds(text, 4);
 }
+
+/// Such losses must not pass for a full link, which would stop the search for a path.
+#[test]
+fn ordinary_loss_does_not_hide_a_firewall_between_tagged_sites() {
+    let text = "lasts = '50s'
+        cluster = { nodes = 40, joined = true, region_tags = true }
+        network.loss = 0.05
+        network.regions = { nodes = [20, 20], distances = [['1ms', '20ms'], ['20ms', '1ms']] }
+        work = [{ every = '100ms', from = '5s', until = '35s', event.payload = 100 }]
+        fault = [{ at = '20s', for = '30s', partition = { side = '0..20', traffic = 'datagrams' } }]
+        expect = { delivered_to_all_within = '10s', taken_for_failed = 0 }";
+    holds_in_seeds(text, 3);
+}

@@ -48,6 +48,9 @@ const MIN_WEIGHT: usize = 2;
 /// The most by which a guess towards a smaller site is dearer. With more, a few lost polls would use up the whole budget.
 const MAX_WEIGHT: usize = 16;
 
+/// Probe intervals for which a lost packet explains why another site does not answer.
+const DROP_MEMORY_PROBES: u32 = 10;
+
 /// The sites that have a budget of their own. Further ones share the last.
 const MAX_SITES: usize = 32;
 
@@ -98,6 +101,8 @@ struct Budget {
     /// What a late ack, a loss or silence has taken from the bucket. It is returned if a queue turns out to have drained.
     withheld: Duration,
     silence: Silence,
+    /// Until when the latest lost packet counts, if this is another site.
+    drops_until: Instant,
     /// How many times each byte counts; `None` until the sizes of the sites have been compared.
     weight: Option<usize>,
 }
@@ -132,6 +137,7 @@ impl Budgets {
                 bucket: TokenBucket::default(),
                 withheld: Duration::ZERO,
                 silence: Silence::None,
+                drops_until: Instant::ZERO,
                 weight: None,
             });
             self.0.len() - 1
@@ -259,6 +265,20 @@ impl Cx {
             false => CAPACITY - Priority::Evidence.reserve(),
         });
         self.budgets.get_or_insert(site).withhold(whole, self.now);
+    }
+
+    /// Empties the budget of another site, because the link to it has dropped a packet.
+    pub(super) fn on_dropped(&mut self, site: Site) {
+        self.on_queue_ahead(site);
+        let until = self.now + self.params.probe_interval * DROP_MEMORY_PROBES;
+        self.budgets.get_or_insert(site).drops_until = until;
+    }
+
+    /// Returns `true` if the link to another site is probably full, although it delays nothing.
+    #[inline]
+    pub(crate) fn drops_packets(&self, site: Site) -> bool {
+        let has_dropped = |budget: &Budget| self.now < budget.drops_until;
+        self.budgets.get(site).is_some_and(has_dropped) && self.is_congested(site)
     }
 
     /// Gives back what late acks have taken from a budget, because a late peer answers promptly

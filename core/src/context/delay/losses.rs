@@ -50,7 +50,7 @@ impl Cx {
         }
         losses.until = now + interval * PEER_MEMORY_PROBES;
         if Site(peer.region) != self.site {
-            self.on_queue_ahead(Site(peer.region));
+            self.on_dropped(Site(peer.region));
         } else if may_be_full && losses.next_hold <= now {
             // A fault begins the losses of all nodes at once, so they also hold back together the next time. The intervals
             // double, because a lossy network needs its budget.
@@ -72,14 +72,8 @@ impl Cx {
         self.now < self.delays.losses.until
     }
 
-    /// Returns `true` if the link to another site is probably full, although it delays nothing.
-    #[inline]
-    pub(crate) fn drops_packets(&self, site: Site) -> bool {
-        self.has_lost_packets() && site != self.site && self.is_congested(site)
-    }
-
-    /// Returns the delay that stands for the losses on the way to a site. It makes the failure detector as patient as a
-    /// queue would. Otherwise lost pings raise suspicions, whose verification keeps the link full.
+    /// Returns the delay that stands for the losses on the way to a site. It makes probes as patient as a queue
+    /// would. Otherwise lost pings raise suspicions, whose verification keeps the link full.
     #[inline]
     pub(super) fn delay_of_losses(&self, site: Site) -> Duration {
         match self.drops_packets(site) {

@@ -318,11 +318,16 @@ impl Cx {
     #[inline]
     fn site_delay(&self, to: Place) -> Duration {
         let of_losses = self.delay_of_losses(Site(to.region));
+        self.delay_of_queue_to_site(to).max(of_losses)
+    }
+
+    #[inline]
+    fn delay_of_queue_to_site(&self, to: Place) -> Duration {
         let records = &self.delays.records;
         if !records.has_late_site(self.now) || records.is_spared(to, self.now) {
-            return of_losses;
+            return Duration::ZERO;
         }
-        let whole = records.of_site(to.region, self.now).max(of_losses);
+        let whole = records.of_site(to.region, self.now);
         // A link that has caused an outage also loses packets, so this allows for a second try.
         whole.max(self.delay_of_part(to.region) * 2)
     }
@@ -335,6 +340,12 @@ impl Cx {
     #[inline]
     pub(crate) fn lag(&self, to: Place) -> Duration {
         self.lag_at(self.delay(to))
+    }
+
+    /// Returns the part of the [lag](Self::lag) that queues have caused, and not losses.
+    pub(crate) fn lag_in_queues(&self, to: Place) -> Duration {
+        let of_site = self.delay_of_queue_to_site(to);
+        self.lag_at(self.peer_delay(to.addr).max(of_site))
     }
 
     /// Returns the part of the [lag](Self::lag) that a peer's own acks have shown.

@@ -143,7 +143,11 @@ impl Members {
             return Duration::ZERO;
         };
         let place = Place::of_member(&record.profile);
-        let lag = cx.lag(place);
+        // Ordinary loss must not delay every detection in another site, so it counts only beside many suspects.
+        let lag = match cx.is_in_outage() {
+            true => cx.lag(place),
+            false => cx.lag_in_queues(place),
+        };
         let wait = if cx.is_in_outage() && cx.has_just_returned(slot) {
             // The backlog can fill the link before any ack shows that.
             lag.max(cx.delay_of_warning()) * 2
