@@ -122,6 +122,25 @@ impl Link {
         self.shrink_if_idle();
     }
 
+    /// Queues the packets in flight again, because they took a path that does not work.
+    pub(in crate::broadcast) fn resend(&mut self) {
+        let was_narrow = self.loses_large_packets();
+        self.reset_timeouts();
+        let lost = self.in_flight.drain(..).flat_map(|packet| packet.items);
+        for item in lost.rev() {
+            self.queued_bytes += item.size;
+            self.queue.push_front(item);
+        }
+        for item in &mut self.queue {
+            // The members behind the peer were probably out of reach too, and it is closer to them.
+            item.is_reclaimed = false;
+            // Attempts limit the traffic to a peer that is gone, but this one has answered.
+            if was_narrow {
+                item.attempts = item.attempts.min(1);
+            }
+        }
+    }
+
     /// Takes back the ranges of all items that the peer has not acknowledged.
     pub(in crate::broadcast) fn reclaim_all(&mut self) -> impl Iterator<Item = Reclaimed> {
         let position = self.peer.position;

@@ -6,6 +6,7 @@ mod earnings;
 use core::net::SocketAddr;
 
 use super::*;
+use crate::broadcast::congestion::Flight;
 use crate::context::budget::{Priority, Site};
 use crate::member::Profile;
 use crate::wire::message::{Filters, Payload, Query};
