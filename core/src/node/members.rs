@@ -213,6 +213,7 @@ impl Node {
                 self.push_pull.on_refutation();
                 self.cx.on_refutation();
                 self.members.report_refutation(accuser, &mut self.cx);
+                self.detector.refute_to_all(&self.members, &mut self.cx);
                 self.detector.adjust_health(1, &mut self.cx);
                 self.repair_handler().plan_catch_up();
             }

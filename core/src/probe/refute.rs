@@ -1,6 +1,7 @@
-//! Sending this node's refutation straight to a peer that accuses it.
+//! Sending this node's refutation straight to the peers that need it.
 //!
-//! Gossip spreads the refutation too, but under heavy loss it can miss the nodes that need it.
+//! Gossip spreads the refutation too, but can miss a node that has learned of the suspicion. That suspicion would go on, and
+//! fail this node during a later pause. So all members of a small cluster get it directly, and so does any peer that accuses it.
 //!
 //! A member that leaves just after a restart may not know the incarnation of its earlier run, which overrides its departure.
 //! It gets that announcement in the same way, and outbids it.
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::Detector;
 use crate::context::Cx;
 use crate::context::outbox::Output;
+use crate::membership::scaling::SMALL_CLUSTER;
 use crate::membership::table::record::Record;
 use crate::membership::{Members, same_endpoint};
 use crate::time::Instant;
@@ -28,9 +30,27 @@ pub(super) struct Replies {
     sent: u8,
     /// A packet gets one reply, however often it repeats the accusation.
     last: Option<(Instant, SocketAddr)>,
+    /// When the next refutation may go to all members. Accusations can be forged too.
+    next_to_all: Instant,
 }
 
 impl Detector {
+    /// Sends a new refutation to every live member of a small cluster. A large one has [batches](crate::batch) for that.
+    pub(crate) fn refute_to_all(&mut self, members: &Members, cx: &mut Cx) {
+        let is_enabled = cx.tree && cx.params.lifeguard.buddy;
+        let is_small = members.table().live() <= SMALL_CLUSTER;
+        if !is_enabled || !is_small || cx.now < self.replies.next_to_all {
+            return;
+        }
+        self.replies.next_to_all = cx.now + cx.params.gossip_interval;
+        for (slot, peer) in members.table().iter() {
+            if slot != cx.me && peer.state().is_live() {
+                let to = cx.dest(&peer.profile);
+                cx.push(Output::Announcement { member: cx.me, to });
+            }
+        }
+    }
+
     /// Answers an outdated suspect or dead message with the announcement that overrides it.
     ///
     /// This applies to accusations of this node, and to a sender's own departure.

@@ -174,6 +174,34 @@ fn an_accuser_gets_the_refutation_directly_after_gossip_has_ended() {
 }
 
 #[test]
+fn a_refutation_reaches_all_of_a_small_cluster_however_weak_gossip_is() {
+    let config = Config {
+        gossip_nodes: 1,
+        retransmit_mult: 1,
+        ..Config::lan()
+    };
+    let mut cluster = Cluster::joined(30, config);
+    cluster.nodes[1].handle_datagram(addr(99), &dead(1), cluster.now);
+    cluster.run(SECOND / 100);
+    for node in &cluster.nodes {
+        assert_eq!(node.member(&name(1)).expect("known").incarnation(), 2);
+    }
+}
+
+#[test]
+fn refutations_go_to_all_members_once_in_a_gossip_interval() {
+    let mut cluster = Cluster::joined(30, Config::lan());
+    let node = &mut cluster.nodes[1];
+    let mut sent_after = |time: Duration| {
+        node.cx.now = cluster.now + time;
+        node.detector.refute_to_all(&node.members, &mut node.cx);
+        core::iter::from_fn(|| node.cx.outbox.pop()).count()
+    };
+    let times = [Duration::ZERO, SECOND / 10, SECOND / 5];
+    assert_eq!(times.map(&mut sent_after), [29, 0, 29]);
+}
+
+#[test]
 fn direct_refutations_are_rate_limited() {
     let mut node = with_dead_peers(0);
     for (millis, senders, total) in [(0, 1, 1), (1, 50, 12), (200, 50, 24)] {
