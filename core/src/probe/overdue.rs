@@ -40,8 +40,8 @@ pub(super) struct Overdue {
 /// Returns `true` if the network may have failed the probe of a member in `site`.
 pub(super) fn may_be_network(probe: &Probe, site: Site, cx: &Cx) -> bool {
     let silent_helpers = probe.nacks_expected - probe.nacks;
-    // Within a site, one helper may be sick for a reason of its own.
-    let lacks_witnesses = silent_helpers > i32::from(site == cx.site);
+    // On one network, a single helper may be sick for a reason of its own. Across a link it may be the only one on the far side.
+    let lacks_witnesses = silent_helpers > i32::from(!cx.may_cross_link(site));
     // A suspicion and its refutation have to reach every node. Where a full link has lost the pings, they would keep it
     // full and cause the next one. Plain SWIM keeps its pace.
     let is_link_full = cx.params.lifeguard.probe && cx.is_congested(site);
@@ -111,8 +111,7 @@ impl Detector {
                 });
             }
             // If a link is down, it has to find all nodes quiet when it returns.
-            let may_cross_link = site != cx.site || cx.is_spread_out();
-            if may_cross_link && members.table().count(State::Suspect) == 0 {
+            if cx.may_cross_link(site) && members.table().count(State::Suspect) == 0 {
                 cx.hold_back(site);
             }
             cx.ping(overdue.seq, &record.profile.name, cx.dest(&record.profile));

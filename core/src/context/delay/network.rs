@@ -84,6 +84,11 @@ impl Cx {
         self.usual_round_trip_of(self.site.0) >= LONGEST_LOCAL_ROUND_TRIP
     }
 
+    /// Returns `true` if the path to a member of `site` may leave this node's local network.
+    pub(crate) fn may_cross_link(&self, site: Site) -> bool {
+        site != self.site || self.is_spread_out()
+    }
+
     /// Records that many members are in trouble at once.
     pub(crate) fn on_outage(&mut self) {
         self.extend_outage(OUTAGE_PROBES);

@@ -65,6 +65,22 @@ fn a_large_cluster_asks_the_neighbours_if_its_round_trips_are_too_long_for_one_n
 }
 
 #[test]
+fn one_silent_helper_makes_a_member_overdue_only_if_a_link_may_lie_between() {
+    let is_suspected_at_once = |millis| {
+        let mut node = Prober::among(20);
+        let peer = Place::of_member(&fixture::profile_of(1));
+        node.cx.site = Site::at(fixture::profile_of(0).position);
+        node.cx
+            .on_probe_round_trip(peer, Duration::from_millis(millis));
+        let (seq, _) = node.probe();
+        node.ask_helpers();
+        (0..2).for_each(|_| node.detector.on_nack(seq, &mut node.cx));
+        node.end_probe(false).is_some()
+    };
+    assert_eq!([9, 10].map(is_suspected_at_once), [true, false]);
+}
+
+#[test]
 fn a_member_behind_a_congested_link_gets_one_helper_from_this_side_unless_it_is_a_legacy_one() {
     let helpers = |uses_tree| {
         let mut table = fixture::table_of(100);
