@@ -23,6 +23,10 @@ use crate::membership::table::record::{Record, State};
 /// A child becomes a leaf if its link is this many times slower than its successor's.
 const SLOW_FACTOR: u32 = 4;
 
+/// The most links that random loss usually silences at the same time, if it is light and if it is heavy.
+const SILENT_IN_LIGHT_LOSS: usize = 2;
+const SILENT_IN_HEAVY_LOSS: usize = 7;
+
 /// Payloads in each of the two generations of [`Forwarded`].
 const FORWARDED_PAYLOADS: usize = 2048;
 
@@ -219,11 +223,25 @@ pub(super) fn is_clearly_shorter(delay: Duration, other: Duration) -> bool {
 
 /// Returns true if the copy for a member that does not forward has to be paid for.
 ///
-/// That applies to a silent or suspected member of another site. The forwarder's copy crosses the same link,
-/// which may be silent because it is full.
+/// That applies to a silent or suspected member of another site. The forwarder's copy crosses the same link, which may be
+/// silent because it is full. It also applies to a silent member of this site, if that seems to hide such a link.
 fn is_second_crossing(member: &Record, links: &Links, cx: &Cx) -> bool {
-    Site::at(member.profile.position) != cx.site
-        && (is_silent(member, links) || member.state() != State::Alive)
+    match Site::at(member.profile.position) == cx.site {
+        true => is_silent(member, links) && hides_lossy_link(links, cx),
+        false => is_silent(member, links) || member.state() != State::Alive,
+    }
+}
+
+/// Returns true if packets are being lost, and more links are silent than chance explains.
+///
+/// Free copies for all of their peers would cause further losses, and so further silent links.
+fn hides_lossy_link(links: &Links, cx: &Cx) -> bool {
+    let by_chance = match cx.sees_heavy_loss() {
+        true => SILENT_IN_HEAVY_LOSS,
+        false => SILENT_IN_LIGHT_LOSS,
+    };
+    let mut silent = links.active().filter(|link| link.is_silent());
+    cx.has_lost_packets() && silent.nth(by_chance).is_some()
 }
 
 fn is_silent(member: &Record, links: &Links) -> bool {

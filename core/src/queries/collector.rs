@@ -116,13 +116,17 @@ impl Collectors {
         }
     }
 
-    /// Returns the targets that have neither acknowledged nor responded. Without acks, silence may only mean a slow
-    /// handler or none, so it counts only once most targets have responded.
-    pub(crate) fn unacknowledged(&self, query: QueryKey) -> impl Iterator<Item = &Name> {
-        let is_telling = |it: &&Collector| {
+    /// Returns `false` if the silence of a query's targets may only mean a slow handler, or none. That is so without acks,
+    /// until most of them have responded.
+    pub(crate) fn is_silence_telling(&self, query: QueryKey) -> bool {
+        self.open.get(&query).is_none_or(|it| {
             it.acks_wanted || it.missing.as_ref().map_or(0, BTreeSet::len) < it.responded.len()
-        };
-        let collector = self.open.get(&query).filter(is_telling).into_iter();
+        })
+    }
+
+    /// Returns the targets that have neither acknowledged nor responded.
+    pub(crate) fn unacknowledged(&self, query: QueryKey) -> impl Iterator<Item = &Name> {
+        let collector = self.open.get(&query).into_iter();
         let silent =
             collector.flat_map(|it| it.missing.iter().flatten().map(move |name| (it, name)));
         silent.filter_map(|(it, name)| (!it.acked.contains(name)).then_some(name))

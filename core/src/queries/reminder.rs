@@ -1,7 +1,7 @@
 //! Resends a query directly to members that the broadcast has missed.
 //!
 //! A forwarder can acknowledge a query and then fail to pass it on, and repair does not cover queries. A member that
-//! stays silent while others answer has probably not received it.
+//! stays silent while others answer, or while a link fails, has probably not received it.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_OPEN, QueryHandler};
+use crate::broadcast::Broadcast;
 use crate::context::Cx;
 use crate::context::budget::{PACKET_COST, Priority, Site};
 use crate::context::delay::Place;
@@ -112,9 +113,24 @@ impl QueryHandler<'_> {
     /// Resends the queries that are due.
     pub(crate) fn remind(&mut self) {
         while let Some(mut reminder) = self.state.reminders.take_due(self.cx) {
-            let query = Arc::new(reminder.query.clone());
             let silent = self.unacknowledged(&reminder);
             let mut is_done = silent.len() < MAX_REMINDED;
+            // If most members are cut off, few can respond. A link that keeps timing out then shows that the broadcast is
+            // stuck. That justifies one round. Hundreds of reminders would take the budget that a search needs.
+            let has_link = |is_in_state: fn(&Broadcast, PeerId) -> bool| {
+                is_done && silent.iter().any(|it| is_in_state(self.broadcast, it.id))
+            };
+            let is_telling = self
+                .state
+                .collectors
+                .is_silence_telling(reminder.query.key());
+            if !is_telling && !has_link(Broadcast::is_failing) {
+                if has_link(Broadcast::is_silent) {
+                    self.state.reminders.push(reminder, self.cx);
+                }
+                continue;
+            }
+            let query = Arc::new(reminder.query.clone());
             for member in silent {
                 if self.remind_member(&member, &query) {
                     reminder.sent_to.insert(member.id);
@@ -136,8 +152,8 @@ impl QueryHandler<'_> {
         // A link waits for the budget, and is refunded when the member acknowledges. So the reminders of many healthy
         // members all arrive, even if a few sick ones have used up the budget.
         if member.tree && self.cx.tree && !query.is_about_keys() {
-            // The silence of a site is no reason to wait. It may only be that of its forwarders.
-            if self.cx.answers_late(Place::of_member(member)) || self.cx.drops_packets(site) {
+            // The silence of a site is no reason to wait, nor are its losses. They may only be those of its forwarders.
+            if self.cx.answers_late(Place::of_member(member)) {
                 return false;
             }
             self.cx.counters.reminders += 1;

@@ -75,6 +75,20 @@ fn a_cut_of_seconds_leaves_no_policer_between_tagged_sites_full() {
 }
 
 #[test]
+fn the_links_that_a_cut_has_left_silent_do_not_keep_queries_slow() {
+    let text = "lasts = '50s'
+        cluster = { nodes = 15, joined = true, region_tags = true }
+        network.regions = { nodes = [7, 8], distances = [['1ms', '15ms'], ['15ms', '1ms']] }
+        work = [{ from = '10s', until = '49s', every = '250ms', query.payload = 400 }]
+        fault = [
+            { for = '50s', link = { side = '0..7', bytes_per_second = 25000, queue = 12500, policer = true } },
+            { at = '25s', for = '1500ms', partition.side = '0..7' },
+        ]
+        expect.back_to_normal_within = '10s'";
+    holds_in_seeds(text, 12);
+}
+
+#[test]
 fn overdue_members_quieten_an_untagged_cluster_before_its_link_returns() {
     let link = "bytes_per_second = 8400, queue = 8400";
     recovers_from_cut_of(3, [12, 12], false, NEARLY_IDLE, link);
@@ -107,6 +121,19 @@ fn spare_copies_and_repairs_do_not_keep_a_lossy_link_between_untagged_sites_full
     ] {
         recovers_from_cut([50, 50], false, BUSY, link);
     }
+}
+
+#[test]
+fn copies_for_silent_members_do_not_keep_a_policer_between_untagged_sites_full() {
+    let text = "lasts = '46s'
+        cluster = { nodes = 70, joined = true }
+        work = [{ from = '5s', until = '45s', every = '50ms', state.size = 400 }]
+        fault = [
+            { for = '46s', link = { side = '0..35', bytes_per_second = 98500, queue = 8000, policer = true } },
+            { at = '20s', for = '3s', partition.side = '0..35' },
+        ]
+        expect = { back_to_normal_within = '10s', taken_for_failed = 0 }";
+    holds_in_seeds(text, 2);
 }
 
 #[test]

@@ -50,13 +50,13 @@ impl Link {
     }
 
     /// Returns `true` if a link has stopped polling for a reason that says nothing about its peer: it has no item left, or
-    /// late acks have emptied the budget.
+    /// late acks or losses have emptied the budget.
     ///
     /// A brief cut leaves many such links. If their peers still counted as silent, a later broadcast would send a copy to
-    /// each of them, and fill the link again.
+    /// each of them, and fill the link again. The ack of each overdue poll would also prove a loss, and empty the budget anew.
     #[inline]
     pub(in crate::broadcast) fn is_silence_outdated(&self, cx: &Cx) -> bool {
-        self.is_starved(cx) && (self.queue.is_empty() || cx.expects_queue(self.site()))
+        self.is_starved(cx) && (self.queue.is_empty() || cx.may_be_full(self.site()))
     }
 
     /// Returns the priority with which the next packet has to be paid for, or `None` if it is free.
@@ -88,16 +88,16 @@ impl Link {
     /// Returns `true` if the next packet is free although it is a guess, because its peer has shown no trouble.
     ///
     /// Sick members can keep the budget empty, and a small side of a partition has to poll nearly all members to find its own.
-    /// So a poll is free on a link within the site that has been neither late nor lossy, and so is the small guess that follows
-    /// its ack. Their acks would bring a refund anyway, and a timeout or a late ack ends this. So does a
-    /// queue towards other members, because without tags this peer may be behind it too. A query goes on even then, because
-    /// repair does not cover it, and a few distant members can keep the budget congested until it ends.
+    /// So a poll is free on a link that has been neither late nor lossy, and so is the small guess that follows its ack. A
+    /// timeout or a late ack ends this. It does not apply where the peer may be behind a full link: in another site, or while
+    /// the budget is congested. A query goes on even there, because repair does not cover it, and a few sick members can
+    /// keep the budget congested until it ends.
     fn is_trusted_with(&self, next: &Item, cx: &Cx) -> bool {
-        self.site() == cx.site
-            && !cx.can_spare(self.site(), next.size)
-            && (!cx.is_congested(self.site()) || next.is_query())
+        let is_near = || self.site() == cx.site && !cx.is_congested(cx.site);
+        !cx.can_spare(self.site(), next.size)
+            && (is_near() || next.is_query())
             && !self.has_timed_out_lately(cx)
-            && !cx.is_behind_queue(Place::of_link(&self.peer))
+            && !cx.answers_late(Place::of_link(&self.peer))
             && (next.size <= SMALL_PACKET || self.must_poll(cx))
     }
 

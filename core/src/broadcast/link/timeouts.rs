@@ -4,14 +4,17 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{BACKOFF_TIMEOUTS, Link, REPEATED_LOSSES, is_large};
-use crate::broadcast::item::Reclaimed;
+use crate::broadcast::item::{Item, Reclaimed};
 use crate::context::Cx;
 use crate::context::delay::{Place, TIMEOUT_MARGIN, retry_margin};
-use crate::limits::LIFETIME_PROBES;
+use crate::limits::{LIFETIME_PROBES, SMALL_PACKET};
 use crate::time::Instant;
 
 /// Transmissions after which an item is dropped. On a path that passes only polls, it would hold up all behind it.
 const MAX_ATTEMPTS: u8 = 8;
+
+/// The same for a direct message in a small packet. Nothing repairs that, and under heavy loss its stream often fails too.
+const MAX_ATTEMPTS_OF_MESSAGE: u8 = 2 * MAX_ATTEMPTS;
 
 /// The timeouts for which a silent peer keeps its ranges, at most.
 const BYPASS_TIMEOUTS: u32 = 4;
@@ -94,7 +97,7 @@ impl Link {
             if item.is_sent_once {
                 // Only its start was paid for. The rest makes the next one wait, if the path keeps losing them.
                 cx.write_off(self.site(), item.size);
-            } else if item.attempts < MAX_ATTEMPTS {
+            } else if item.attempts < max_attempts(&item) {
                 self.queued_bytes += item.size;
                 self.queue.push_front(item);
             } else {
@@ -182,5 +185,12 @@ impl Link {
             self.queue.pop_front();
             cx.counters.link_drops += 1;
         }
+    }
+}
+
+const fn max_attempts(item: &Item) -> u8 {
+    match item.message.is_some() && item.size <= SMALL_PACKET {
+        true => MAX_ATTEMPTS_OF_MESSAGE,
+        false => MAX_ATTEMPTS,
     }
 }

@@ -127,6 +127,23 @@ fn a_member_that_a_query_has_missed_is_reminded_although_many_unsuspected_ones_a
 }
 
 #[test]
+fn a_query_without_acks_or_responses_is_resent_only_if_a_link_keeps_timing_out() {
+    let is_resent = |nodes: usize, down: &[usize]| {
+        let mut cluster = cluster_of(nodes, |_, _| ());
+        stop_probes(&mut cluster);
+        cluster.down.extend(down);
+        let (now, node) = (cluster.now, &mut cluster.nodes[0]);
+        node.query("load", b"", &QueryParams::default(), now)
+            .unwrap();
+        cluster.run(3 * SECOND);
+        cluster.nodes[0].counters().reminders > 0
+    };
+    assert!(!is_resent(40, &[]));
+    assert!(is_resent(40, &[1, 2, 3]));
+    assert!(!is_resent(100, &[1, 2, 3]), "that takes several rounds");
+}
+
+#[test]
 fn a_silent_member_is_reminded_once_although_another_has_to_wait_for_a_queue() {
     let mut cluster = cluster();
     stop_probes(&mut cluster);

@@ -204,3 +204,27 @@ fn large_payloads_that_are_lost_leave_the_budget_for_a_poll() {
         assert!(cx.can_afford(link.site(), Priority::Retry));
     }
 }
+
+#[test]
+fn a_query_for_a_peer_without_trouble_does_not_wait_for_the_budget_of_another_site() {
+    let is_free = |payload: Payload<'_>, has_timed_out: bool| {
+        let mut cx = Cx::alone(Config::lan());
+        cx.now = cx.now + Duration::from_secs(1);
+        let mut link = link_after(&[], &mut cx);
+        cx.site = Site::at(!link.peer.position);
+        empty_budget(&link, &mut cx);
+        link.queue[0].payload = payload.encode().into();
+        link.queue[0].is_guess = true;
+        if has_timed_out {
+            link.last_timeout = cx.now;
+        }
+        link.priority(&cx).is_none()
+    };
+    let keys = Payload::ClusterKeys {
+        from: "peer".into(),
+        changes: &[],
+    };
+    assert!(is_free(query(), false));
+    assert!(!is_free(query(), true));
+    assert!(!is_free(keys, false));
+}
